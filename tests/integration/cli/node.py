@@ -27,6 +27,7 @@ class Node:
              "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--bootstrap",
              "--backend", "process", *flags],
             stdout=subprocess.PIPE, stderr=self.log, stdin=subprocess.DEVNULL,
+            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
             preexec_fn=lambda: [os.close(fd) for fd in closed])
         self.events = queue.Queue()
         threading.Thread(target=self._read_events, daemon=True).start()

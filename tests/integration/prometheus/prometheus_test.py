@@ -59,6 +59,7 @@ class Node:
         self.process = subprocess.Popen(
             [BLIXARD, "node", "--id", str(number), "--data-dir", str(folder / f"node{number}"),
              "--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", *how],
+            env={**os.environ, "BLIXARD_ACCEL": "tcg"},  # trying KVM takes 5 s where it does not work
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self.log)
         self.events = queue.Queue()
         threading.Thread(target=self._read_events, daemon=True).start()

@@ -7,10 +7,12 @@ compared with the README's, but for numbers.
 
 `readme_test.py --picture` draws the README's session anew into apps/session.svg.
 """
+import contextlib
 import html
 import json
 import os
 import pathlib
+import pty
 import re
 import shlex
 import shutil
@@ -25,6 +27,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/release/apps/blixard"))
 PAGES = ("README.md", "apps/README.md", "runtime/net/README.md")
 README = "\n".join((ROOT / page).read_text() for page in PAGES)
+# Nodes do not try KVM: where it does not work, as in many virtual machines, that takes 5 s at each start.
+ENVIRONMENT = {**os.environ, "BLIXARD_ACCEL": "tcg", "NO_COLOR": "1"}
 SECONDS = 600  # for anything: scripts build what is not there yet
 PROMPT = re.compile(r"(blixard n\d \w+ t\d+> |\$ )")
 PICTURE = ROOT / "apps/session.svg"
@@ -143,7 +147,7 @@ class Run(Case):
             [ROOT / "scripts/run"],
             stdin=subprocess.PIPE,
             text=True,
-            env={**os.environ, "BLIXARD_RUN_DIR": str(self.folder)},
+            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.folder)},
             **pipes,
         )
 
@@ -153,6 +157,19 @@ class Run(Case):
             out, err = p.communicate("".join(c + "\n" for c in commands), SECONDS)
         self.said = out + err
         return p.returncode, out
+
+    def run_to_a_terminal(self, *commands):
+        """The same with answers as a person sees them: a pipe gets technical columns, too."""
+        screen, terminal = pty.openpty()
+        with self.script(stdout=terminal, stderr=subprocess.PIPE) as p, open(screen, "rb", 0) as shown:
+            os.close(terminal)
+            _, err = p.communicate("".join(c + "\n" for c in commands), SECONDS)
+            out = b""
+            with contextlib.suppress(OSError):  # the end of a terminal
+                while part := shown.read(4096):
+                    out += part
+        self.said = out.decode() + err
+        return p.returncode, out.decode()
 
     def test_a_newcomer_gets_three_nodes_and_finds_them_again(self):
         code, out = self.run_script(
@@ -202,7 +219,7 @@ class Run(Case):
         commands, shown = session()
         self.assertGreater(len(commands), 5)
         wrong = [line for line in shown if line.startswith(("error:", "hint:"))]
-        code, out = self.run_script(*commands)
+        code, out = self.run_to_a_terminal(*commands)
         # The last command is the one that is mistyped: as a script it ends there, with its code.
         self.assertEqual(code, 2, self.said)
         right = [line for line in shown if line not in wrong]
@@ -239,7 +256,7 @@ class Run(Case):
             text=True,
             capture_output=True,
             timeout=SECONDS,
-            env={**os.environ, "BLIXARD_RUN_DIR": str(self.folder)},
+            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.folder)},
         )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("3 of 3", done.stdout)
@@ -270,6 +287,7 @@ class OneNodePerMachine(Case):
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
             text=True,
+            env=ENVIRONMENT,
         )
         self.addCleanup(self.end, node)
         return node, json.loads(node.stdout.readline())
