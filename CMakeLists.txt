@@ -140,16 +140,19 @@ endfunction()
 # blixard_test(NAME SOURCES ... LINK ... [ALONE file ...] [LABELS ...] [TIMEOUT s]): a GoogleTest program registered
 # whole (one ctest test per program: thousands of process starts would cost more than they tell). Its files are compiled
 # four by four, but for those ALONE, and optimized less than the product: they run once. With sanitizers not at all: that
-# is more than half of what clang does there.
+# is more than half of what clang does there. They run slower then, and have more time.
 set(BLIXARD_OPTIMIZES_TESTS -O1)
+set(BLIXARD_TEST_PATIENCE 1)
 if(BLIXARD_SANITIZE)
   set(BLIXARD_OPTIMIZES_TESTS -O0)
+  set(BLIXARD_TEST_PATIENCE 3)
 endif()
 function(blixard_test name)
   cmake_parse_arguments(arg "" "TIMEOUT" "SOURCES;ALONE;LINK;LABELS" ${ARGN})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 120)
   endif()
+  math(EXPR arg_TIMEOUT "${arg_TIMEOUT} * ${BLIXARD_TEST_PATIENCE}")
   if(BLIXARD_TOGETHER)
     blixard_by_fours(arg_SOURCES ${arg_ALONE})
   endif()

@@ -4,4 +4,4 @@ blixard_test(state_test
   LINK blixard_state blixard_consensus)
 # Once more as in a cluster that a member of f3ebe34 takes part in.
 add_test(NAME state_test_level_1 COMMAND state_test)
-set_tests_properties(state_test_level_1 PROPERTIES ENVIRONMENT BLIXARD_TEST_LEVEL=1 TIMEOUT 120)
+set_tests_properties(state_test_level_1 PROPERTIES ENVIRONMENT BLIXARD_TEST_LEVEL=1 TIMEOUT 360)
