@@ -70,6 +70,11 @@ result cluster_set(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
+std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
+  constexpr std::uint32_t failover_level = 2;
+  return plan.inv.has("--failover-after") ? make_from_level(plan, failover_level) : nullptr;
+}
+
 result cluster_join(const invocation& i, const request_context& c) {
   const auto node = node_number(i.arg(0));
   if (!node) return tl::unexpected(node.error());
@@ -293,29 +298,28 @@ json joined_json(const pb::JoinResult& joined) {
 
 const noun& cluster_noun() {
   static const noun all{
-      .commands = {command_spec{"cluster", "status", no_args, status_flags,
-                                "show the leader, the members and the log", "cluster status",
-                                action::request, cluster_status},
-                   command_spec{"cluster", "set", no_args, set_flags,
-                                "set how many members vote, and how soon VMs fail over",
-                                "cluster set --voters 5", action::request, cluster_set},
-                   command_spec{"cluster", "join", join_args, no_flags,
-                                "admit a node, which starts as a learner",
-                                "cluster join 4 127.0.0.1:7004", action::request, cluster_join},
-                   command_spec{"cluster", "remove", node_arg, remove_flags,
-                                "remove a node for good", "cluster remove 3", action::request,
-                                cluster_remove, make_removal},
-                   command_spec{"cluster", "transfer", node_arg, no_flags, "make a node the leader",
-                                "cluster transfer 2", action::request, cluster_transfer},
-                   command_spec{"cluster", "digest", no_args, digest_flags,
-                                "show a hash of this node's replicated state",
-                                "cluster digest --at 42", action::request, cluster_digest},
-                   command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
-                                "cluster snapshot", action::request, cluster_snapshot},
-                   command_spec{"cluster", "backup", backup_args, no_flags,
-                                "save the state of the cluster, without VMs' disks, in a file here",
-                                "cluster backup today.blx", action::request, cluster_backup,
-                                make_backup}},
+      .commands =
+          {command_spec{"cluster", "status", no_args, status_flags,
+                        "show the leader, the members and the log", "cluster status",
+                        action::request, cluster_status},
+           command_spec{"cluster", "set", no_args, set_flags,
+                        "set how many members vote, and how soon VMs fail over",
+                        "cluster set --voters 5", action::request, cluster_set, make_cluster_set},
+           command_spec{"cluster", "join", join_args, no_flags,
+                        "admit a node, which starts as a learner", "cluster join 4 127.0.0.1:7004",
+                        action::request, cluster_join},
+           command_spec{"cluster", "remove", node_arg, remove_flags, "remove a node for good",
+                        "cluster remove 3", action::request, cluster_remove, make_removal},
+           command_spec{"cluster", "transfer", node_arg, no_flags, "make a node the leader",
+                        "cluster transfer 2", action::request, cluster_transfer},
+           command_spec{"cluster", "digest", no_args, digest_flags,
+                        "show a hash of this node's replicated state", "cluster digest --at 42",
+                        action::request, cluster_digest},
+           command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
+                        "cluster snapshot", action::request, cluster_snapshot},
+           command_spec{"cluster", "backup", backup_args, no_flags,
+                        "save the state of the cluster, without VMs' disks, in a file here",
+                        "cluster backup today.blx", action::request, cluster_backup, make_backup}},
       .views = {{pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    return status_text(r, inv, columns);

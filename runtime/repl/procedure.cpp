@@ -58,6 +58,42 @@ class repeated final : public procedure {
   std::size_t before_ = 0;  // requests of the runs before this one
 };
 
+// ---------------------------------------------------------------- what older members would misread
+
+class from_level final : public procedure {
+ public:
+  from_level(const procedure_plan& plan, std::uint32_t level)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op), level_(level) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    if (const auto whole = command(now); !whole) return finish_with(whole.error());
+    return send_one(build::local_status(timeout_ms_));
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which != 0 || !got.ok()) return finish_with(std::move(got));
+    if (got.answer->status().level() < level_) return finish_with(members_are_older());
+    return send_one(command(now));
+  }
+
+ private:
+  [[nodiscard]] tl::expected<request, error> command(task_clock now) const {
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.client = op_.client;
+    c.seq = op_.seq;
+    c.timeout_ms = until_.left_ms(now);
+    return inv_.spec->build(inv_, c);
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+  const std::uint32_t level_;
+  deadline until_;
+};
+
 }  // namespace
 
 task::step finish_with(command_result r) { return {.what = kind::finish, .result = std::move(r)}; }
@@ -86,6 +122,16 @@ std::unique_ptr<procedure> make_procedure(const procedure_plan& plan) {
 
 std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t pause_ms) {
   return std::make_unique<repeated>(plan, pause_ms);
+}
+
+std::unique_ptr<procedure> make_from_level(const procedure_plan& plan, std::uint32_t level) {
+  return std::make_unique<from_level>(plan, level);
+}
+
+error members_are_older() {
+  return make_error(errc::unsupported,
+                    "members of the cluster run an earlier release, which cannot change that",
+                    "update them: `cluster status` says which");
 }
 
 command_result listed_only(command_result r, const invocation& list) {

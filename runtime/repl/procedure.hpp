@@ -143,6 +143,13 @@ class loose_disks {
 /// The state of the cluster, in a file (backup.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_backup(const procedure_plan& plan);
 
+/// Sends the command only if the cluster has that level: a member with an earlier program would
+/// carry it out without the part that it does not know. Levels never fall, so asking first is safe.
+[[nodiscard]] std::unique_ptr<procedure> make_from_level(const procedure_plan& plan,
+                                                         std::uint32_t level);
+/// The refusal of such a command.
+[[nodiscard]] error members_are_older();
+
 /// Runs `plan.inv` again and again, `pause_ms` after its end. Each run has the whole timeout.
 [[nodiscard]] std::unique_ptr<procedure> make_watch(const procedure_plan& plan,
                                                     std::uint32_t pause_ms);

@@ -145,7 +145,8 @@ class vm_setting final : public procedure {
     switch (doing_) {
       case work::ask_level:
         if (!got.ok()) return finish_with(std::move(got));
-        return got.answer->status().level() >= changes_all ? set(now) : finish_with(too_early());
+        if (got.answer->status().level() < changes_all) return finish_with(members_are_older());
+        return set(now);
       case work::set:
         if (!got.ok()) return finish_with(std::move(got));
         return look(std::move(got), now);
@@ -167,11 +168,6 @@ class vm_setting final : public procedure {
  private:
   enum class work : std::uint8_t { ask_level, set, look, grow, show };
 
-  [[nodiscard]] static error too_early() {
-    return make_error(errc::unsupported,
-                      "members of the cluster run an earlier release, which cannot change that",
-                      "update them: `cluster status` says which");
-  }
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
     c.now_ms = now.wall_ms;

@@ -12,6 +12,7 @@
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
@@ -318,7 +319,8 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
     if (!user) return refuse_unknown(tenant, request.name(), answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
-                  "`disk detach " + request.name() + "` first");
+                  "`disk detach " + request.name() + "` first" +
+                      (level() < attached_stay_level ? "; deleting the VM deletes its disks" : ""));
   }
   if (!found->waits_for().empty())
     return refuse(answer, errc::invalid_state,

@@ -12,6 +12,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, Case, Cluster, Exited, Node, eventually, main  # noqa: E402
+from session import Session  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RELEASED = os.environ.get("BLIXARD_RELEASED") or str(
@@ -57,6 +58,70 @@ class MixedVersions(Case):
         cluster.ok("node", "cordon", "3")
         cluster.ok("vm", "start", f"{tag}-a0")
         cluster.ok("node", "uncordon", "3")
+        if self.level(cluster)[0] >= 1:
+            self.work_of_level_1(cluster, tag)
+
+    def work_of_level_1(self, cluster, tag):
+        """Each command that level 1 brought, done and refused. Refusals are part of the state there, as the
+        remembered answers of clients that give a sequence number."""
+        image = self.folder / "image.raw"
+        image.write_bytes(b"\1" * 4096)
+        with Session([cluster.node(2)]) as client:
+            for expected, line in (
+                ("ok", f"vm create {tag} --memory 32M --disk 1M --command 'sleep 600' --stopped"),
+                ("ok", f"vm create {tag}-ends --memory 32M --command true"),
+                ("ok", f"vm create {tag}-dies --memory 32M --command false --backoff 0.05"),
+                ("ok", f"disk create {tag}-d --size 1M"),
+                ("fail", f"disk create {tag}-d --size 1M"),
+                ("ok", f"disk attach {tag}-d {tag}"),
+                ("fail", f"disk attach {tag}-d {tag}-a1"),
+                ("fail", f"disk delete {tag}-d"),
+                ("ok", f"disk set {tag}-d --size 2M"),
+                ("fail", f"disk set {tag}-d --size 1M"),
+                ("ok", f"disk detach {tag}-d"),
+                ("fail", "disk detach none"),
+                ("ok", f"disk attach {tag}-d {tag}"),
+                ("ok", f"network create {tag} --subnet 10.88.0.0/24"),
+                ("fail", f"network create {tag}-2 --subnet 10.88.0.0/24"),
+                ("ok", f"network set {tag} --nat off"),
+                ("fail", "network set none --nat off"),
+                ("ok", f"rule create {tag} --port 80 --network {tag}"),
+                ("fail", f"rule create {tag}"),
+                ("ok", f"rule delete {tag}"),
+                ("fail", f"rule delete {tag}"),
+                ("ok", f"network delete {tag}"),
+                ("fail", "network delete default"),
+                ("ok", f"quota set {tag} --vms 0"),
+                ("fail", f"vm create x --tenant {tag} --command true"),
+                ("ok", f"quota delete {tag}"),
+                ("fail", f"quota delete {tag}"),
+                ("ok", f"vm set {tag} --memory 48M --label a=b"),
+                ("fail", f"vm set {tag} --vcpus 64"),
+                ("fail", f"vm move {tag}-b0 --to 2"),
+                ("ok", f"vm move {tag}-a0"),
+                ("fail", "image delete none"),
+                ("ok", "cluster set --voters 3"),
+                ("fail", "cluster set --voters 4"),
+                ("ok", "node drain 3 --force"),
+                ("ok", "node undrain 3"),
+                ("ok", f"vm delete {tag}"),
+            ):
+                answer = client.ask(line, client=tag, seq=client.next_id + 1)
+                self.assertEqual(answer["op"], expected, (line, answer))
+        cluster.ok("image", "add", tag, str(image))
+        cluster.ok("image", "delete", tag)
+        cluster.ok("wait", "vm", f"{tag}-ends", "--for=stopped")
+        eventually("it fails again and again", lambda: cluster.ok("vm", "show", f"{tag}-dies")["crashes"] >= 3)
+        cluster.ok("vm", "delete", f"{tag}-dies")
+        # What level 2 adds to these commands.
+        is_known = self.level(cluster)[0] >= 2
+        for words in (
+            ("cluster", "set", "--voters", "5", "--failover-after", "9s"),
+            ("network", "create", f"{tag}-vlan", "--bridge", "br0", "--vlan", "20"),
+            ("vm", "set", f"{tag}-a1", "--max-per-node", "2"),
+        ):
+            code, answer = cluster.ctl(*words)
+            self.assertEqual(code == 0, is_known, (words, answer))
 
     def same_state(self, cluster):
         found = {digest for _, digest in cluster.digests()}
