@@ -1,9 +1,11 @@
 // Claims about all commands that there are, whoever added them.
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <vector>
 
 #include "messages/byte_limits.hpp"
@@ -14,14 +16,15 @@ namespace blixard::state {
 namespace {
 
 using google::protobuf::FieldDescriptor;
+using testing::code_of;
 using testing::fixture;
 using testing::random_log;
 
-/// The newest command that the releases of each level know: d13cc1e, f3ebe34. Numbers only go up.
-constexpr std::array<int, limits::level> newest{pb::Command::kNodeDiskFieldNumber,
-                                                pb::Command::kRuleDeleteFieldNumber};
-/// Except of these, which came later with a number that was free.
-constexpr std::array late{pb::Command::kVmCheckFieldNumber};
+/// The commands that came with the release of each level: d13cc1e, f3ebe34. 150 raises the level.
+const std::array<std::vector<int>, limits::level> released{
+    {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
+     {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
+      161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
 
 TEST(commands, each_has_a_rule_from_the_level_on_at_which_it_came) {
   const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
@@ -30,11 +33,58 @@ TEST(commands, each_has_a_rule_from_the_level_on_at_which_it_came) {
     const auto* rule = rule_of_command(static_cast<std::uint32_t>(field.number()));
     ASSERT_NE(rule, nullptr) << field.name();
     ASSERT_NE(rule->run, nullptr) << field.name();
-    auto came = std::ranges::lower_bound(newest, field.number()) - newest.begin();
-    if (std::ranges::find(late, field.number()) != late.end()) came = limits::level;
-    const bool raises_it = field.number() == pb::Command::kClusterLevelFieldNumber;
-    EXPECT_EQ(rule->level, raises_it ? 0 : came)
+    const auto knows_it = [&](const auto& numbers) {
+      return std::ranges::count(numbers, field.number()) == 1;
+    };
+    EXPECT_EQ(rule->level, std::ranges::find_if(released, knows_it) - released.begin())
         << field.name() << ": members of a lower level do not know it";
+  }
+}
+
+/// For each command that asks for room, one that works where there is some.
+constexpr std::array storing{
+    R"(kv_put { key: "new" })",
+    R"(kv_cas { key: "old" expected: "" value: "more" })",
+    R"(vm_create { spec { name: "new" } })",
+    R"(vm_set { name: "old" spec { labels { key: "a" value: "b" } } })",
+    R"(disk_create { name: "data" bytes: 1048576 })",
+    R"(image_add { node: 1 image { name: "new" files {
+         hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" } } })",
+    R"(network_create { name: "new" subnet: "10.88.0.0/24" })",
+    R"(network_set { network { name: "default" dns: "10.1.1.1" } fields: 4 })",
+    R"(rule_create { name: "new" })"};
+
+TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there_is_room) {
+  fixture f;
+  auto node = fixture::node_of(1);
+  node.set_level(limits::level);
+  f.register_node(node);
+  pb::Command raise;
+  raise.mutable_cluster_level()->set_level(testing::tested_level());
+  f.run(raise);
+  f.create("old");
+  f.put("old", "");
+  f.put("rest", "");
+  testing::fill(f.sm);
+  f.put("rest", std::string(limits::state_max_bytes - f.sm.size().bytes, 'r'));
+
+  std::map<int, pb::Command> samples;
+  for (const char* text : storing) {
+    pb::Command c;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &c)) << text;
+    EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded) << text;
+    EXPECT_EQ(f.sm.size().bytes, limits::state_max_bytes) << text;
+    samples[c.op_case()] = c;
+  }
+  f.del("1000000");
+  for (const auto& [op, c] : samples) EXPECT_EQ(f.run(c).message(), "") << op;
+
+  const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
+  for (int i = 0; i < all.field_count(); ++i) {
+    const auto& op = *all.field(i);
+    EXPECT_EQ(samples.contains(op.number()),
+              rule_of_command(static_cast<std::uint32_t>(op.number()))->room == room::asked)
+        << op.name();
   }
 }
 
