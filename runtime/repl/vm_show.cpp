@@ -25,10 +25,14 @@ std::string backend_text(const pb::Vm& vm) {
 }
 
 /// Who gave the VM up matters less than why.
-std::string_view reason_in_a_list(std::string_view reason) {
-  constexpr std::string_view gave_up = " gave it up: ";
-  const auto at = reason.starts_with("node ") ? reason.find(gave_up) : std::string_view::npos;
-  return at == std::string_view::npos ? reason : reason.substr(at + gave_up.size());
+std::string_view reason_in_a_list(const pb::Vm& vm) {
+  const std::string_view reason = vm.reason();
+  // Levels 0 and 1 say it in words only.
+  const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
+                                         : reason.starts_with("node ") &&
+                                               reason.find(" gave it up: ") != std::string::npos;
+  const auto cause = was_given_up ? reason.find(": ") : std::string_view::npos;
+  return cause == std::string_view::npos ? reason : reason.substr(cause + 2);
 }
 
 /// A list of VMs whose rows have one line each: columns that say nothing are left out, and others
@@ -42,7 +46,7 @@ class vm_rows {
                        dash_if(vm->node() == 0, names.of(vm->node())),
                        dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
                        std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
-                       std::to_string(failures), printable(reason_in_a_list(vm->reason()))});
+                       std::to_string(failures), printable(reason_in_a_list(*vm))});
       some_restarted_ = some_restarted_ || failures != 0;
       some_address_ = some_address_ || !vm->nics().empty();
       some_reason_ = some_reason_ || !vm->reason().empty();
