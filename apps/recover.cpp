@@ -193,8 +193,8 @@ void tell(const std::vector<consensus::vm_fate>& vms) {
   for (const auto& v : vms) {
     if (v.why_not.empty() || told == shown_max) continue;
     ++told;
-    const auto line = (v.tenant == "default" ? "" : v.tenant + "/") + v.name + ": " + v.why_not +
-                      (v.fix.empty() ? "" : "; " + v.fix);
+    const auto line = (v.tenant == default_tenant ? "" : v.tenant + "/") + v.name + ": " +
+                      v.why_not + (v.fix.empty() ? "" : "; " + v.fix);
     std::printf("  %s\n", repl::printable(line).c_str());
   }
   if (waits > told) std::printf("  and %zu more\n", waits - told);

@@ -15,6 +15,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <map>
 #include <memory>
@@ -24,6 +25,7 @@
 #include <vector>
 
 #include "runtime/base/capabilities.hpp"
+#include "runtime/base/exit_code.hpp"
 #include "runtime/base/process.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/cgroup.hpp"
@@ -78,7 +80,7 @@ class guard {
   int run() {
     if (auto ready = prepare(); !ready) {
       complain(ready.error().message);
-      return 1;
+      return EXIT_FAILURE;
     }
     if (start()) {
       while (!child_ended_) turn();
@@ -669,21 +671,21 @@ int guard_main(int argc, char** argv) {
   const bool use_lease = !(argc == 2 && std::strcmp(argv[1], "--no-lease") == 0);
   if (argc < 1 || argc > 2 || (argc == 2 && use_lease)) {
     complain("usage: blixard guard DIR [--no-lease]  (started by a node, not by hand)");
-    return 2;
+    return static_cast<int>(exit_code::usage);
   }
   if (::chdir(argv[0]) != 0) {
     complain(system_error(argv[0]).message);
-    return 1;
+    return EXIT_FAILURE;
   }
   const auto text = read_file(name_of::spec);
   if (!text) {
     complain(text.error().message);
-    return 1;
+    return EXIT_FAILURE;
   }
   auto plan = decode_plan(*text);
   if (!plan) {
     complain(plan.error().message);
-    return 1;
+    return EXIT_FAILURE;
   }
   const auto disks = static_cast<unsigned>(plan->copied.folders.size());
   ::syscall(SYS_close_range, lock_fd + 1 + disks, ~0U, 0);

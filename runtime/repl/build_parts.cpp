@@ -76,7 +76,9 @@ std::string shown(std::string_view text) {
 
 std::string quoted(std::string_view text) { return "\"" + shown(text) + "\""; }
 
-std::string tenant_of(const invocation& i) { return i.value("--tenant").value_or("default"); }
+std::string tenant_of(const invocation& i) {
+  return i.value("--tenant").value_or(std::string{default_tenant});
+}
 
 checked check_vm(const invocation& i) {
   if (auto ok = check_name("vm", i.arg(0)); !ok) return ok;

@@ -119,7 +119,7 @@ result list(const invocation& i, const request_context& c) {
 /// "team=shop tier=web", with the tenant where that is not the usual one.
 std::string who_text(const std::string& tenant_name,
                      const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
-  std::string out = tenant_name == "default" ? "" : tenant_name + ": ";
+  std::string out = tenant_name == default_tenant ? "" : tenant_name + ": ";
   for (const auto& l : labels)
     out += (out.empty() || out.back() == ' ' ? "" : " ") + l.key() + "=" + l.value();
   return labels.empty() ? out + "all" : out;

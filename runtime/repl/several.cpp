@@ -12,6 +12,7 @@
 
 #include "messages/cluster.pb.h"
 #include "runtime/repl/build.hpp"
+#include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/procedure.hpp"
 
 namespace blixard::repl {
@@ -24,8 +25,7 @@ using kind = task::step::kind;
 
 /// The list that --label is looked up in: one tenant's.
 std::vector<std::string> list_of(const invocation& inv) {
-  std::vector<std::string> out{"vm", "list",
-                               "--tenant=" + inv.value("--tenant").value_or("default")};
+  std::vector<std::string> out{"vm", "list", "--tenant=" + build::tenant_of(inv)};
   for (const auto& l : inv.values("--label")) out.push_back("--label=" + l);
   return out;
 }

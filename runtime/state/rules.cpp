@@ -66,7 +66,7 @@ bool is_well_formed(const machine::tables& t, const pb::Rule& r, pb::Answer& ans
 
 void create(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
   pb::Rule rule = wanted;
-  if (rule.to_tenant().empty()) rule.set_to_tenant("default");
+  rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
   if (!is_well_formed(w.tables, rule, answer)) return;

@@ -173,7 +173,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
 std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept { return can_be_copied(spec) ? 2 : 1; }
 
 void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
-  if (s.tenant().empty()) s.set_tenant("default");
+  s.set_tenant(std::string{tenant_or_default(s.tenant())});
   if (s.vcpus() == 0) s.set_vcpus(1);
   if (s.memory_bytes() == 0) s.set_memory_bytes(256 * limits::MiB);
   if (!s.has_priority()) s.set_priority(500);

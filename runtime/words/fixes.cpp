@@ -1,5 +1,6 @@
 #include "runtime/words/fixes.hpp"
 
+#include "runtime/base/names.hpp"
 #include "runtime/words/text.hpp"
 
 namespace blixard::words {
@@ -110,7 +111,7 @@ std::string fix_of(const obstacle& o) {
 /// What the VM's owner may say where no node that has its disk is there.
 std::string do_without(const reason& fix) {
   std::string out = "start it elsewhere without what is there: `vm start " + name_of(fix, 0);
-  if (name_of(fix, 1) != "default") out += " --tenant " + name_of(fix, 1);
+  if (name_of(fix, 1) != default_tenant) out += " --tenant " + name_of(fix, 1);
   return out + " --accept-loss`";
 }
 
