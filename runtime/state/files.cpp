@@ -48,14 +48,19 @@ void ask_for_removals(fleet& all, const removal_lists& lists) {
   }
 }
 
-void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms) {
+void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms,
+               removal_lists& removals) {
   all.remove_vm(vm_id{vm.id()});
   if (all.inventory().level == 0) return;
   keep_disks(all, vm, now_ms);
   release_waiting(all, vm);
-  removal_lists lists;
-  add_removals(vm, clean, lists);
-  ask_for_removals(all, lists);
+  add_removals(vm, clean, removals);
+}
+
+void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms) {
+  removal_lists removals;
+  delete_vm(all, vm, clean, now_ms, removals);
+  ask_for_removals(all, removals);
 }
 
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node) {

@@ -29,6 +29,10 @@ void ask_for_removals(fleet& all, const removal_lists& lists);
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node);
 /// The VM leaves the list, and its files all nodes. `clean`: that one has deleted them already.
 void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms);
+/// The same for one of many: the caller asks for all removals at once, which rewrites each node
+/// once.
+void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms,
+               removal_lists& removals);
 /// Disks that a VM does without from now on: their nodes, which are away, show them all the same.
 void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after);
 

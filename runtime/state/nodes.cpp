@@ -283,7 +283,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
                        vm->desired() == pb::DESIRED_STOPPED && has_disk(vm->spec());
     if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
-      delete_vm(vms_and_nodes, *vm, {}, time_ms);
+      delete_vm(vms_and_nodes, *vm, {}, time_ms, removals);
     } else if (vm->desired() == pb::DESIRED_DELETED) {
       if (level() != 0) add_removals(*vm, {}, removals);
       vms_and_nodes.remove_vm(id);
