@@ -52,12 +52,14 @@ enum class bug : std::uint8_t {
   applied_twice,         // a snapshot holds one entry more than it says: a restart repeats it
   leases_forgotten,      // a new leader assumes that no node leases are out
   long_lease_forgotten,  // a leader counts the lease of a node that stops for a moment as any other
-  lease_from_arrival,    // a node's lease counts from when the grant arrived
-  condemned_gets_lease,  // a node gets leases after it was proposed to be declared down
-  other_disk_takes_over,   // a node registers with an empty disk while its former life has a lease
-  lease_beside_strangers,  // a node asks for a lease while what another one may run still lives
-                           // here
-  stay_keeps_its_number,   // a VM that comes back to a node is taken for the run that it left there
+  lowered_lease_forgotten,  // a node that starts does not say that it took leases of a longer
+                            // setting
+  lease_from_arrival,       // a node's lease counts from when the grant arrived
+  condemned_gets_lease,     // a node gets leases after it was proposed to be declared down
+  other_disk_takes_over,    // a node registers with an empty disk while its former life has a lease
+  lease_beside_strangers,   // a node asks for a lease while what another one may run still lives
+                            // here
+  stay_keeps_its_number,  // a VM that comes back to a node is taken for the run that it left there
   // Snapshots on their way
   chunk_of_another,    // a chunk of another snapshot is put into the one that is being received
   chunk_behind_a_gap,  // a chunk is appended to what is there, wherever it belongs

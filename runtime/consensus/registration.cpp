@@ -6,6 +6,7 @@
 #include "messages/cluster.pb.h"
 #include "messages/limits.hpp"
 #include "messages/proto.hpp"
+#include "runtime/base/planted.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/machine.hpp"
 #include "runtime/state/reach.hpp"
@@ -66,7 +67,9 @@ slice registration::register_node(const state::machine& m, const moment& at) {
   node.set_certificate_ends(at.certificate_ends);
   node.set_network_reason(network.network_reason());
   *node.mutable_troubles() = network.troubles();
-  node.set_lease_seconds(lease);
+  // This state may be behind: where the usual lease has become shorter since, the page still holds
+  // one of the former length.
+  node.set_lease_seconds(planted(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
   return to_slice(c);
 }
 

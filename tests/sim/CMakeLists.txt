@@ -61,7 +61,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       stale_append_truncates persist_aba change_while_pending read_without_quorum read_before_commit
       read_by_old_answers lease_without_drift lease_after_transfer vote_not_synced
       snapshot_without_dir_sync refused_segment_forgotten:1000 sessions_lost applied_twice leases_forgotten long_lease_forgotten
-      condemned_gets_lease other_disk_takes_over
+      lowered_lease_forgotten condemned_gets_lease other_disk_takes_over
       lease_beside_strangers stay_keeps_its_number chunk_of_another:500 chunk_behind_a_gap
       incoming_unchecked leader_unknown repair_forgotten repair_by_old_append copy_is_original
       majority_of_copies witness_has_data
@@ -88,6 +88,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
     elseif(name STREQUAL absent_know_all)
       set(more --fault update=0.08)  # nor do most clusters begin with an older program
+    elseif(name STREQUAL lowered_lease_forgotten)
+      set(more --fault failover=0.03)  # nor do most clusters change their leases
     elseif(name STREQUAL lease_from_arrival)
       set(more --fault delay=0.1)
     endif()

@@ -50,6 +50,7 @@ class driver final : private consensus::surroundings,
   void transfer(node_id target);
   /// It stops soon, and its VMs should outlive that.
   void ask_for_longer_lease();
+  void set_failover(std::uint32_t seconds);
   /// A read that nobody waits for: only whether it is confirmed rightly counts.
   void probe_read();
   /// Half a second without anything to write: the marks of what is durable are durable, too.

@@ -114,6 +114,7 @@ void driver::all_vms(consensus::vm_sync&& all) {
   for (const auto& vm : all.list) assigned_.insert(vm->id());
   const bool same_life = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
   const bool still_runs = same_life || now_ns() < where_.lease_end;
+  lease_.usual_is(all.usual_lease_s * std::uint64_t{1000} * ms);
   lease_.begin(all.incarnation, still_runs);
   strangers_.clear();
   if (!still_runs) find_strangers();
@@ -136,6 +137,7 @@ void driver::some_vms(consensus::vm_update&& changed) {
   for (const auto& one : changed.list)
     if (one.vm) world_.vm_is(where_, *one.vm);
   duties_->changed(changed);
+  if (changed.nodes) lease_.usual_is(changed.usual_lease_s * std::uint64_t{1000} * ms);
   if (!state_->registration().registered()) return;
   for (const auto& vm : changed.list)
     if (vm.assigned)
@@ -258,6 +260,13 @@ void driver::ask_for_longer_lease() {
   const auto command = state_->registration().longer_lease(planned_lease_s, moment());
   if (!command.empty()) lease_.hold_longer();
   send_own(command);
+  flush();
+}
+
+void driver::set_failover(std::uint32_t seconds) {
+  pb::Command c;
+  c.mutable_cluster_set()->set_failover_after_seconds(seconds);
+  tell(c);
   flush();
 }
 

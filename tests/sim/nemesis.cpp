@@ -28,8 +28,9 @@ void world::nemesis() {
       fault::lost_disk, fault::lease_edge,   fault::comeback};
   for (const auto f : rounds)
     if (dice_.chance(dial(f))) strike(f);
-  for (const auto f : {fault::planned_stop, fault::old_copy, fault::all_copies, fault::recover,
-                       fault::restore, fault::moved, fault::all_moved, fault::update})
+  for (const auto f :
+       {fault::planned_stop, fault::old_copy, fault::all_copies, fault::recover, fault::restore,
+        fault::moved, fault::all_moved, fault::update, fault::failover})
     if (dial(f) != 0 && dice_.chance(dial(f))) strike(f);
   if (comeback_.now != comeback::stage::none) go_on_with_comeback();
   for (auto& [id, m] : members_)
@@ -126,6 +127,8 @@ void world::strike(fault f) {
       return cut_at_the_edge();
     case fault::planned_stop:
       return stop_soon(*m);
+    case fault::failover:
+      return change_failover(*m);
     case fault::lost_disk:
     case fault::old_copy:
     case fault::all_copies:
@@ -203,6 +206,19 @@ void world::stop_soon(member& m) {
   later(dice_.below(200 * ms), [this, &m, life = m.life] {
     if (m.life == life && m.process && !healing_) stop(m, false);
   });
+}
+
+// Leases are made shorter when a host is away, as people do: that one has not heard of it when it
+// starts again.
+void world::change_failover(member& m) {
+  auto* lead = leader();
+  if (lead == nullptr) return;
+  const bool shortens = lead->machine().usual_lease_seconds() != 0;
+  if (shortens && !dice_.one_in(3)) return;
+  trace("failover", m.where.id, shortens ? 0 : 1, 0);
+  const auto at = lead->core().id();
+  if (shortens && m.where.id != at) stop(m, false);
+  at_once(at, [shortens](driver& d) { d.set_failover(shortens ? 8 : 9); });
 }
 
 void world::end_process(member& m) {

@@ -57,7 +57,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"restore", 0},
                                                {"moved", 0},
                                                {"all_moved", 0},
-                                               {"update", 0}}};
+                                               {"update", 0},
+                                               {"failover", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",        "retry_without_session", "empty_disk_votes", "removed_id_is_new",
@@ -96,6 +97,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "applied_twice",
     "leases_forgotten",
     "long_lease_forgotten",
+    "lowered_lease_forgotten",
     "lease_from_arrival",
     "condemned_gets_lease",
     "other_disk_takes_over",
@@ -202,6 +204,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 9) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
+  }
+  if (o.seed % 16 == 8) {
+    const auto at = static_cast<std::size_t>(fault::failover);
+    out[at] = o.fixed[at].value_or(30'000);
   }
   if (o.seed % 16 == 13) {
     const auto which = o.seed / 16 % 2 == 0 ? fault::old_copy : fault::all_copies;

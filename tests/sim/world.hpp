@@ -194,6 +194,7 @@ class world final : public host {
   void stop(member& m, bool power);
   void end_process(member& m);
   void stop_soon(member& m);
+  void change_failover(member& m);
   void cut_links(fault f);
   void go_on_from_older(member& m, fault f);
   void split();

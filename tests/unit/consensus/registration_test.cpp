@@ -170,5 +170,25 @@ TEST(registration, the_next_life_says_what_is_left_of_the_former_lease) {
   EXPECT_EQ(node_1::command(over).node_register().node().lease_seconds(), 0u);
 }
 
+TEST(registration, a_node_that_has_not_heard_of_shorter_leases_says_how_long_its_own_may_be) {
+  node_1 n;
+  n.join();
+  n.apply(n.self.level(n.machine, {}, n.at));
+  pb::Command set;
+  set.mutable_cluster_set()->set_failover_after_seconds(600);
+  n.apply(to_slice(set));
+  n.at.lease_ends_ns = n.at.boottime_ns + 400 * s;
+  registration next{node_1::describe(), {.usual_lease_ns = 6 * s}};
+  const auto said = next.register_node(n.machine, n.at);
+  set.mutable_cluster_set()->set_failover_after_seconds(8);
+  n.apply(to_slice(set));
+  n.apply(said);
+  ASSERT_TRUE(next.follow(n.machine));
+  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
+  n.later(395);
+  n.apply(next.register_node(n.machine, n.at));
+  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "that lease has run down";
+}
+
 }  // namespace
 }  // namespace blixard::consensus

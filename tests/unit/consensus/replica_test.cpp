@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "messages/proto.hpp"
+#include "runtime/state/founding.hpp"
 #include "runtime/state/host_view.hpp"
 #include "tests/unit/state/helpers.hpp"
 
@@ -14,13 +15,17 @@ using state::testing::fixture;
 
 struct ears final : replica::listener {
   int nodes = 0;
+  std::vector<state::leaseholder> holders;
 
   void entry_applied(const entry&) override {}
   void answer(const origin&, const entry&, pb::Answer&) override {}
   void refuse(const origin&, const error&) override {}
   void new_state() override {}
   void new_inventory() override {}
-  void new_nodes(std::vector<state::leaseholder>&&, electorate&&) override { ++nodes; }
+  void new_nodes(std::vector<state::leaseholder>&& all, electorate&&) override {
+    ++nodes;
+    holders = std::move(all);
+  }
   void all_vms(vm_sync&&) override {}
   void some_vms(vm_update&&) override {}
   void state_applied(log_index) override {}
@@ -66,6 +71,22 @@ TEST(replica, nodes_are_gone_through_when_something_of_them_or_for_all_of_them_h
   EXPECT_FALSE(n.goes_through_nodes(c));
   EXPECT_EQ(n.all.state().for_hosts().of<state::rule_table>().size(), 1U);
   EXPECT_EQ(n.all.state().for_hosts().of<state::network_table>().size(), 1U);
+}
+
+TEST(replica, after_a_recovery_the_former_nodes_count_as_holding_the_longest_lease_there_can_be) {
+  fixture f;
+  f.register_node(1);
+  f.register_node(2);
+  f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .keeps_directory = true});
+  const auto next = f.sm.applied_index().next();
+  ears heard;
+  replica all{heard, std::move(f.sm), std::make_shared<const pb::Node>(fixture::node_of(1)), {}};
+  committed batch;
+  batch.entries.push_back(entry{term{1}, next, entry_kind::normal, {}});
+  all.apply(std::move(batch));
+  ASSERT_FALSE(heard.holders.empty());
+  EXPECT_FALSE(heard.holders[0].id);
+  EXPECT_EQ(heard.holders[0].lease_ns, 450'000'000'000U);
 }
 
 }  // namespace
