@@ -44,6 +44,16 @@ void name_all_files(fleet& all, cluster_id cluster) {
   }
 }
 
+/// A VM that runs steadily is not written again by itself, and would go without a number for its
+/// stay (fleet::number_stay): the next outage would end it.
+void number_all_stays(fleet& all) {
+  std::vector<vm_ptr> placed;
+  all.vms().for_each([&](const vm_item& i) {
+    if (i.vm->node() != 0) placed.push_back(i.vm);
+  });
+  for (const auto& vm : placed) all.put_vm(*vm);
+}
+
 /// Of a level that this program does not know it takes the number, so that whoever runs it sees it
 /// and stops (inventory.level).
 void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
@@ -63,6 +73,7 @@ void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& a
     give_range(w, cluster);
   }
   all.set_level(wanted.level());
+  if (now < give_back_level && wanted.level() >= give_back_level) number_all_stays(all);
 }
 
 void show_status(const machine::tables& t, pb::Answer& out) {

@@ -58,6 +58,22 @@ TEST_F(outage, a_node_that_is_back_has_the_vms_that_nobody_has_taken_and_the_sam
   EXPECT_EQ(code_of(f.place(vm.id(), generation, 2)), errc::conflict) << "a plan of before";
 }
 
+TEST_F(outage, a_vm_that_has_run_since_before_an_update_is_given_back_too) {
+  f = fixture{};
+  come(1);
+  pb::Command raise;
+  raise.mutable_cluster_level()->set_level(1);
+  f.run(raise);
+  run("web");
+  raise.mutable_cluster_level()->set_level(2);
+  EXPECT_THAT(f.apply(raise).changed.vms, ::testing::SizeIs(1)) << "its node hears the number";
+  const auto placed = f.vm("web").placed_index();
+  EXPECT_NE(placed, 0U);
+  f.node_down(1);
+  come(1, 2);
+  EXPECT_EQ(f.vm("web").placed_index(), placed);
+}
+
 TEST_F(outage, whichever_entry_comes_first_wins) {
   run("web");
   const auto placed = f.vm("web").placed_index();
