@@ -229,17 +229,7 @@ std::vector<std::string> threads_of(pid_t pid) {
   return result;
 }
 
-/// `state`: of its first thread. The others are told one after the other, and may finish what they
-/// do in the kernel first.
-bool is_still(pid_t pid, char state) {
-  constexpr std::string_view still = "TtZX";
-  if (still.find(state) == std::string_view::npos) return false;
-  for (const auto& thread : threads_of(pid))
-    if (const auto stat = read_stat(thread);
-        stat && still.find(stat->state) == std::string_view::npos)
-      return false;
-  return true;
-}
+bool is_still(char state) { return std::string_view{"TtZX"}.find(state) != std::string_view::npos; }
 
 /// By the kernel's own lists: a look at all processes takes long where there are thousands.
 /// Nothing: it has none. Exact while nobody of them ends.
@@ -362,9 +352,19 @@ std::vector<descendant> descendants_of(pid_t ancestor) {
   for (std::size_t i = 0; i < parents.size(); ++i)
     for (const pid_t pid : children(parents[i]))
       if (const auto stat = read_stat(pid)) {
-        result.push_back({pid, stat->start_time, is_still(pid, stat->state)});
+        // The state is that of the first thread. The others are told one after the other.
+        result.push_back(
+            {pid, stat->start_time, is_still(stat->state) && awake_threads_of(pid).empty()});
         parents.push_back(pid);
       }
+  return result;
+}
+
+std::vector<awake_thread> awake_threads_of(pid_t pid) {
+  std::vector<awake_thread> result;
+  for (const auto& thread : threads_of(pid))
+    if (const auto stat = read_stat(thread); stat && !is_still(stat->state))
+      result.push_back({std::stoi(thread.substr(thread.rfind('/') + 1)), stat->state == 'D'});
   return result;
 }
 

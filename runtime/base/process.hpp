@@ -69,6 +69,12 @@ struct descendant {
 };
 /// Children of a process, theirs, and so on.
 [[nodiscard]] std::vector<descendant> descendants_of(pid_t ancestor);
+struct awake_thread {
+  pid_t id = 0;
+  bool is_in_kernel = false;  // in a wait that no signal ends, as for a disk
+};
+/// Those threads of a process that are neither stopped nor ended.
+[[nodiscard]] std::vector<awake_thread> awake_threads_of(pid_t pid);
 /// A pidfd of the process that has this pid and start time; empty when it is gone.
 [[nodiscard]] unique_fd open_process(pid_t pid, std::uint64_t start_time);
 /// SIGKILL through the pidfd.

@@ -41,6 +41,7 @@ void freezer::thaw() {
   for (const auto& [pid, since] : stopped_)
     if (process_start_time(pid) == since) ::kill(pid, SIGCONT);
   stopped_.clear();
+  told_.clear();
 }
 
 bool freezer::freeze_cgroup() const {
@@ -58,8 +59,13 @@ bool freezer::stop_all() {
   bool all = true;
   for (const auto& p : descendants_of(::getpid())) {
     if (p.is_still) continue;
-    all = false;
-    if (::kill(p.pid, SIGSTOP) == 0) stopped_[p.pid] = p.start_time;
+    // Each thread gets a signal of its own: that of a process may go to one that waits for a disk.
+    for (const auto& thread : awake_threads_of(p.pid)) {
+      all = all && thread.is_in_kernel && told_.contains(thread.id);
+      if (::tgkill(p.pid, thread.id, SIGSTOP) != 0) continue;
+      told_.insert(thread.id);
+      stopped_[p.pid] = p.start_time;
+    }
   }
   return all;
 }

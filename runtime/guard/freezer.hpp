@@ -4,6 +4,9 @@
 //
 //   freeze ─► stopped, or not within `freeze_within_ms`: then only a kill is sure
 //
+// A thread that waits in the kernel, as for the sync of a busy disk, counts as stopped once it has
+// the signal: it stops before it runs an instruction of its own.
+//
 // A process that somebody had stopped before stays so. SIGKILL ends a frozen process, too.
 #pragma once
 
@@ -11,6 +14,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 
 namespace blixard::vm {
@@ -34,6 +38,7 @@ class freezer {
   std::string cgroup_;
   bool by_cgroup_ = false;
   std::map<pid_t, std::uint64_t> stopped_;  // by us, with when each began
+  std::set<pid_t> told_;                    // threads that have got the signal
 };
 
 }  // namespace blixard::vm

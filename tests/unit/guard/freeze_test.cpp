@@ -1,4 +1,6 @@
 // What a guard does with its VM when the node's lease ends, and when the next one comes.
+#include <sched.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -52,6 +54,27 @@ TEST(freezer, without_a_control_group_all_that_came_out_of_the_process_stops) {
   EXPECT_EQ(still(), 3);
   f.thaw();
   EXPECT_TRUE(eventually([&] { return still() == 1; })) << "who was stopped before stays so";
+}
+
+TEST(freezer, a_process_that_waits_in_the_kernel_counts_as_stopped_and_stops_when_it_comes_back) {
+  const pid_t waits = ::fork();
+  if (waits == 0) {
+    // Until its child ends, as for a disk.
+    if (::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0) == 0) ::pause();
+    for (;;) ::pause();
+  }
+  ASSERT_TRUE(eventually([&] {
+    const auto threads = awake_threads_of(waits);
+    return threads.size() == 1 && threads[0].is_in_kernel && children_of(waits).size() == 1;
+  }));
+  freezer f;
+  EXPECT_TRUE(f.freeze());
+  ::kill(children_of(waits).at(0), SIGKILL);
+  EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).empty(); }));
+  f.thaw();
+  EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).size() == 1; }));
+  ::kill(waits, SIGKILL);
+  ::waitpid(waits, nullptr, 0);
 }
 
 class guard_with_lease : public ::testing::Test {
