@@ -256,7 +256,7 @@ void qemu_line::resume() {
 void qemu_line::hold(bool still) {
   holds_ = still;
   const char* word = still ? "stop" : "cont";
-  if (vm_.is_copying()) return guard_.say(word);
+  if (is_held_by_guard()) return guard_.say(word);
   if (qmp_) qmp_->execute(word, ignore, vm_.now_ms);
 }
 
