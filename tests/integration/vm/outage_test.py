@@ -85,7 +85,7 @@ class Outages(Case):
         disk.write_bytes(recording_disk.image())
         self.nodes.ok("image", "add", "records", str(disk))
         self.nodes.ok(
-            "vm", "create", "writer", "--node", "1", "--image", "records", "--copies", "1",
+            "vm", "create", "writer", "--node", "1", "--image", "records", "--copies", "2",
             "--memory", "32M",
         )
         self.pids = {}
@@ -93,6 +93,17 @@ class Outages(Case):
             words = ("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
             self.pids[name] = self.nodes.ok(*words, timeout=BOOT_SECONDS + 5)["pid"]
         self.both_go_on()
+        self.copies_in_sync()
+
+    def copies_in_sync(self):
+        """Their files."""
+
+        def files():
+            [disk] = self.nodes.ok("vm", "show", "writer")["disks"]
+            good = [self.nodes.node(c["node"]) for c in disk["copies"] if c["state"] == "sync"]
+            return len(good) == 2 and [node.data / "disks" / disk["id"] / "data" for node in good]
+
+        return eventually("the disk has two good copies", files)
 
     def console(self):
         vm = self.nodes.ok("vm", "show", "writer")
@@ -136,6 +147,9 @@ class Outages(Case):
             )(self.nodes.ok("vm", "show", n)))
         self.assertEqual(self.listener.connections, 1, "it had to connect again")
         self.assertEqual(self.console().count("found "), 1, "the guest was booted again")
+        written = self.written()
+        for file in self.copies_in_sync():
+            self.assertEqual(recording_disk.missing(file, written), [], file)
 
 
 if __name__ == "__main__":

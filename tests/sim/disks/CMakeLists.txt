@@ -41,7 +41,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
       started_anywhere not_stamped standstill_while_held never_slower any_generation
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache
-      place_keeps_generation rests_while_it_runs)
+      place_keeps_generation rests_while_it_runs back_after_use)
     set(more)
     if(name STREQUAL place_keeps_generation)  # few copies are taken away and come back where all else happens, too
       set(more --faults 60 --without refitted --without cluster_lost --without put_back --without moved)

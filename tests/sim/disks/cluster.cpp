@@ -105,6 +105,7 @@ bool cluster::begin_anew() {
   state::doubt_copies(next->vm, latest().vm.copies_generation() + 1'000);
   next->vm.set_generation(latest().vm.generation());
   leaves_host(*next);
+  next->left_on = 0;
   views_.push_back(std::move(next));
   std::ranges::fill(lease_ends_, 0);
   return true;
@@ -138,6 +139,10 @@ void cluster::declare_down() {
   if (node == 0 || lease_ends_[node - 1] > world_.now()) return;
   world_.note("  cluster: host %d is down", int(node));
   (void)commit([](view& v) {
+    if (!v.leaving) {
+      v.left_on = v.vm.node();
+      v.left_as = v.vm.generation();
+    }
     leaves_host(v);
     return true;
   });
@@ -160,6 +165,25 @@ void cluster::start_somewhere() {
   (void)commit([node](view& v) {
     v.vm.set_node(node);
     v.vm.set_generation(v.vm.generation() + 1);
+    v.left_on = 0;
+    return true;
+  });
+}
+
+bool cluster::give_back(const host& h, std::uint64_t generation) {
+  const auto& now = latest();
+  const auto* copy = copy_on(now.vm, h.id);
+  const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == generation &&
+                            copy != nullptr && copy->state() == pb::Disk::COPY_IN_SYNC;
+  if (now.vm.node() != 0 || is_stopped_ || !h.is_still() ||
+      (!is_as_it_was && world_.o.surroundings != mutant::back_after_use))
+    return false;
+  world_.note("  cluster: host %d has the VM back", int(h.id.value()));
+  lease_ends_[h.id.value() - 1] = world_.now() + lease + lease_margin;
+  return commit([&](view& v) {
+    v.vm.set_node(h.id.value());
+    v.vm.set_generation(generation);
+    v.left_on = 0;
     return true;
   });
 }

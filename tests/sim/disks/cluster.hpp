@@ -22,6 +22,10 @@ using us = std::uint64_t;
 struct view {
   pb::Vm vm;
   bool leaving = false;  // the VM is to end where it is, in order
+  /// The host that was declared down with it, and the generation that it had there; until the VM
+  /// starts again.
+  std::uint64_t left_on = 0;
+  std::uint64_t left_as = 0;
 };
 
 class cluster {
@@ -50,6 +54,9 @@ class cluster {
   /// Null: nobody reaches a majority.
   [[nodiscard]] host* leader();
   [[nodiscard]] bool is_in_touch(const host& h);
+  /// The entry with which a host registers again, which has the VM of that generation frozen.
+  /// False: it does not get it back.
+  [[nodiscard]] bool give_back(const host& h, std::uint64_t generation);
   /// Nobody is left who has the newest state: an older one is the beginning of another cluster.
   /// False: by no older one any host has a copy that is good now.
   [[nodiscard]] bool begin_anew();

@@ -72,13 +72,14 @@ void guard::look_at_refit() {
   begin_relay();
 }
 
-std::uint64_t guard::now_ms() const { return world_.now() / ms; }
+std::uint64_t guard::now_ms() const { return (world_.now() - frozen_for_) / ms; }
 
 void guard::later(us delay, task what) { host_.later(number_, delay, std::move(what)); }
 
 void guard::tick() {
-  if (!host_.check_lease()) return;  // this is gone
+  host_.check_lease();
   later(50 * ms, [this] { tick(); });
+  if (is_frozen()) return;
   look_at_refit();
   if (core_->wake_ms() > now_ms()) return;
   core_->tick(now_ms());
@@ -117,6 +118,17 @@ void guard::kill_guest() {
   guest_.die();
   guest_.hand_in_rest();
   ended(false);
+}
+
+void guard::freeze() {
+  frozen_at_ = world_.now();
+  for (const auto& [node, c] : links_) c->is_open = false;
+}
+
+void guard::thaw() {
+  frozen_for_ += world_.now() - *std::exchange(frozen_at_, std::nullopt);
+  for (const auto& [node, c] : std::map{links_})
+    link_lost(node, c.get(), "this node was cut off from the cluster");
 }
 
 void guard::drop_links() {
@@ -224,7 +236,7 @@ void guard::dial(node_id to) {
 
 void guard::link_lost(node_id to, const connection* which, const std::string& why) {
   const auto it = links_.find(to);
-  if (it == links_.end() || it->second.get() != which) return;
+  if (is_frozen() || it == links_.end() || it->second.get() != which) return;
   it->second->is_open = false;
   links_.erase(it);
   late_.erase(to);

@@ -36,6 +36,10 @@ class guard {
   /// Its guest is to get other disks: as they come and go while it runs.
   void refit();
   void kill_guest();
+  /// As relay_shell::freeze: links are cut, and no time passes for the relay until the thaw.
+  void freeze();
+  void thaw();
+  [[nodiscard]] bool is_frozen() const noexcept { return frozen_at_.has_value(); }
   /// Guard and QEMU are killed.
   void die() { guest_.die(); }
   /// The host has no power: nothing more of it is sent.
@@ -88,6 +92,8 @@ class guard {
   bool refitting_ = false;
   std::optional<copies::wish> refit_;  // the disks are closed
   us refit_until_ = 0;
+  std::optional<us> frozen_at_;
+  us frozen_for_ = 0;  // all such times together
 };
 
 }  // namespace blixard::sim::disks

@@ -20,7 +20,7 @@ void guest::begin() {
 
 void guest::check_alone() const {
   for (const auto& h : world_.hosts)
-    if (h.get() != &host_ && h->vm && h->vm->machine().runs() && !h->suspended)
+    if (h.get() != &host_ && h->vm && h->vm->machine().runs() && !h->is_still())
       throw failure("one writer at a time", "hosts " + std::to_string(host_.id.value()) + " and " +
                                                 std::to_string(h->id.value()) + " run the VM");
 }

@@ -20,7 +20,7 @@ bool host::lives(process p) const {
 void host::later(process p, us delay, task what) {
   world_.after(delay, [this, p, what = std::move(what)]() mutable {
     if (!lives(p)) return;
-    if (suspended)
+    if (p == daemon ? suspended : is_still())
       waiting_.push_back({p, std::move(what)});
     else
       what();
@@ -75,18 +75,28 @@ void host::suspend(us time) {
 void host::resume() {
   if (!suspended) return;
   suspended = false;
-  (void)check_lease();
-  for (auto& w : std::exchange(waiting_, {}))
-    if (lives(w.who)) w.what();
+  check_lease();
+  run_waiting();
 }
 
-bool host::check_lease() {
-  if (!vm || world_.now() < lease_until || world_.o.surroundings == mutant::lease_outlived)
-    return true;
-  world_.note("host %d: no lease, the VM ends", int(id.value()));
-  vm->die();
-  vm.reset();
-  return false;
+void host::run_waiting() {
+  for (auto& w : std::exchange(waiting_, {})) {
+    if (!lives(w.who)) continue;
+    if (w.who != daemon && is_still())
+      waiting_.push_back(std::move(w));
+    else
+      w.what();
+  }
+}
+
+bool host::is_still() const { return suspended || (vm && vm->is_frozen()); }
+
+void host::check_lease() {
+  if (!vm || vm->is_frozen() || world_.now() < lease_until ||
+      world_.o.surroundings == mutant::lease_outlived)
+    return;
+  world_.note("host %d: no lease, the VM is frozen", int(id.value()));
+  vm->freeze();
 }
 
 // --- copies of its directory
@@ -137,6 +147,7 @@ void host::accept(const std::shared_ptr<connection>& c, task accepted) {
 void host::learn() {
   later(daemon, world_.chance.between(5, 60) * ms, [this] { learn(); });
   if (!world_.state.is_in_touch(*this)) return;
+  if (vm && world_.state.give_back(*this, vm->assignment())) registered_ = 0;
   const auto newest = world_.state.index();
   if (registered_ == 0) registered_ = newest;
   applied = world_.chance.one_in(8) ? world_.chance.between(applied, newest) : newest;
@@ -153,6 +164,13 @@ void host::look() {
       vm->die();
       vm.reset();
       return;
+    }
+    if (vm->is_frozen()) {
+      if (!is_sure || world_.now() >= lease_until) return;
+      world_.note("host %d: the VM goes on", int(id.value()));
+      ++world_.counts.thaws;
+      vm->thaw();
+      run_waiting();
     }
     return look_after_guard(v);
   }

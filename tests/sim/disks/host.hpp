@@ -44,7 +44,7 @@ class host {
   void resume();
   [[nodiscard]] bool lives(process p) const;
   /// What a process does later, if it still lives then. A host that is suspended does it when it
-  /// goes on.
+  /// goes on, and so does a VM that is frozen.
   void later(process p, us delay, task what);
   [[nodiscard]] bool is_up() const { return powered && !suspended && daemon != 0; }
 
@@ -56,8 +56,10 @@ class host {
 
   /// A connection for writing to the copy: then `accepted`, or lost() there.
   void accept(const std::shared_ptr<connection>& c, task accepted);
-  /// Ends the VM where there is no lease; false: that has happened.
-  bool check_lease();
+  /// Freezes the VM where there is no lease.
+  void check_lease();
+  /// Its VM does nothing: the host is suspended, or the VM is frozen.
+  [[nodiscard]] bool is_still() const;
 
  private:
   struct backup {
@@ -68,6 +70,7 @@ class host {
     process who;
     task what;
   };
+  void run_waiting();
   void learn();
   void look();
   void look_after_guard(const view& v);

@@ -84,9 +84,9 @@ int main(int argc, char** argv) {
     if (!a.quiet)
       std::printf(
           "seed %llu hash %016llx s %llu events %llu writes %llu starts %llu decisions %llu "
-          "caught_up %llu\n",
+          "caught_up %llu thaws %llu\n",
           count(o.seed), count(r.hash), count(r.virtual_us / second), count(r.events),
-          count(r.writes), count(r.starts), count(r.decisions), count(r.caught_up));
+          count(r.writes), count(r.starts), count(r.decisions), count(r.caught_up), count(r.thaws));
     std::fflush(stdout);
     if (!r.failed) continue;
     show(o);

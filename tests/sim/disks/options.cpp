@@ -12,7 +12,7 @@ constexpr std::array<std::string_view, fault_count> faults{
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",           "copy_is_original", "old_writer_stays", "old_writer_starts",
-    "lease_outlived", "started_anywhere", "started_early"};
+    "lease_outlived", "started_anywhere", "started_early",    "back_after_use"};
 
 constexpr std::array<std::string_view, copies_bug_count> bugs{
     "none",

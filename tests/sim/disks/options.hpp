@@ -39,8 +39,9 @@ enum class mutant : std::uint8_t {
   lease_outlived,     // a VM runs on when its host's lease has ended
   started_anywhere,   // the cluster starts a VM from any copy
   started_early,      // a node starts a VM before it knows what became of it meanwhile
+  back_after_use,     // a host gets a frozen VM back that has run on another one meanwhile
 };
-inline constexpr std::size_t mutant_count = 7;
+inline constexpr std::size_t mutant_count = 8;
 
 struct options {
   std::uint64_t seed = 1;

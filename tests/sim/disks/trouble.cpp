@@ -61,7 +61,7 @@ void world::strike(fault what, host& where) {
       where.slow_until = now_ + lasts;
       return;
     case fault::guest_killed:
-      if (where.vm && !where.suspended) where.vm->kill_guest();
+      if (where.vm && !where.is_still()) where.vm->kill_guest();
       return;
     case fault::replaced:
       return replace(where);
@@ -69,7 +69,7 @@ void world::strike(fault what, host& where) {
       (void)state.commit([](view& v) { return v.vm.node() != 0 && (v.leaving = true); });
       return;
     case fault::refitted:
-      if (where.vm && !where.suspended) where.vm->refit();
+      if (where.vm && !where.is_still()) where.vm->refit();
       return;
     case fault::cluster_lost:
       if (!state.begin_anew()) return;

@@ -33,6 +33,7 @@ struct outcome {
   std::uint64_t events = 0;
   std::uint64_t writes = 0;
   std::uint64_t starts = 0;     // guests that began
+  std::uint64_t thaws = 0;      // guests that went on after a time without a lease
   std::uint64_t decisions = 0;  // entries about the copies
   std::uint64_t caught_up = 0;  // "in sync"
   std::vector<std::string> story;
