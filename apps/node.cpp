@@ -85,10 +85,10 @@ void print_event(const nlohmann::ordered_json& event) {
 [[noreturn]] void fatal(int code, const std::string& why) {
   spdlog::critical("{}", why);
   print_event({{"event", "fatal"}, {"code", code}, {"error", why}});
-  if (code == static_cast<int>(exit_code::removed)) {
-    leave_network();
-    abandon_vms();
-  }
+  const bool is_removed = code == static_cast<int>(exit_code::removed);
+  if (is_removed) leave_network();
+  // This data directory gets no lease again: its VMs would stay frozen for ever.
+  if (is_removed || code == static_cast<int>(exit_code::foreign_data)) abandon_vms();
   _exit(code);
 }
 
@@ -148,6 +148,7 @@ class node {
   start_result<void> start_vms();
   start_result<void> start_metrics();
   void spawn();
+  void await_former_members() const;
   void start_timers();
   void start_pulses();
   void announce();
@@ -162,6 +163,7 @@ class node {
   node_disk disk_;
   std::string advertise_;
   net::address bound_;
+  std::chrono::steady_clock::time_point listens_since_;
   const std::uint64_t descriptors_ = descriptor_limit();  // before it is raised
 
   // Construction order is destruction order reversed: what actors refer to goes last.
@@ -265,6 +267,7 @@ start_result<void> node::open() {
   if (!bound)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), bound.error().message});
   bound_ = *bound;
+  listens_since_ = std::chrono::steady_clock::now();
   advertise_ = config_.advertise ? to_string(*config_.advertise) : bound_.to_string();
   if (const auto told = net::address::parse(advertise_); !told || !net::can_be_dialled(*told))
     return tl::unexpected(
@@ -463,6 +466,16 @@ void node::spawn() {
   disk_.raft.snapshot.reset();
 }
 
+/// A node that makes a cluster may have had one before, on a disk that is not mounted. The members
+/// of that one dial it again and again, and it is to hear them before it serves a client: until the
+/// loop runs, all connections wait in the kernel.
+void node::await_former_members() const {
+  const bool is_new = config_.bootstrap && disk_.last_index == log_index{1};
+  const std::chrono::milliseconds between_dials{net::transport_config{}.backoff_max_ms};
+  if (is_new && config_.bind.port != 0)
+    std::this_thread::sleep_until(listens_since_ + between_dials + 250ms);
+}
+
 void node::start_timers() {
   loop_->every(config_.tick_ms * ms_ns, [this] {
     keep_heap_in_order();  // of the thread that applies, also while there is nothing to apply
@@ -611,6 +624,7 @@ int node::run() {
     print_event({{"event", "fatal"}, {"code", 11}, {"error", started.error().message}});
     _exit(static_cast<int>(exit_code::no_space));
   }
+  await_former_members();
   start_timers();
   start_pulses();
   loop_thread_ = run_loop(*loop_, "blixard-io");

@@ -184,7 +184,13 @@ void transport::on_missed(session& s, cluster_id by) {
   const bool is_known = static_cast<bool>(missed_by());
   missed_by_ = by;
   missed_ns_ = loop_.now_ns();
-  if (const auto why = why_no_clients(); why && !is_known) doorkeeper_.refused(s, *why);
+  const auto why = why_no_clients();
+  if (!why || is_known) return;
+  doorkeeper_.refused(s, *why);
+  // Clients that came a moment before go now, not at their next tick.
+  for_each_session([&](session& other) {
+    if (&other != &s && other.info().role == peer_role::client) other.tick(missed_ns_);
+  });
 }
 
 void transport::on_refused(session& s, const error& why) {

@@ -3,9 +3,35 @@
 ones to elect a leader."""
 import pathlib
 import sys
+import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, eventually, free_port, main  # noqa: E402
+
+
+class SecondCluster(Case):
+    def test_a_first_node_without_its_disk_acknowledges_nothing_in_the_cluster_that_it_makes(self):
+        cluster = self.cluster(3)
+        first = cluster[0]
+        first.kill()
+        first.data.rename(self.folder / "not-mounted")
+        eventually("the others dial it seldom by now", lambda: cluster.ok("node", "show", "1")["state"] == "down")
+        codes, started = [], threading.Event()
+
+        def write():
+            while not started.is_set():
+                codes.append(first.ctl("kv", "put", "k", "v")[0])
+
+        client = threading.Thread(target=write)
+        client.start()
+        try:
+            first.start("--bootstrap")
+        finally:
+            started.set()
+            client.join()
+        self.assertNotIn(0, codes)
+        self.assertIn("look for node 1 here", first.ctl("kv", "put", "k", "v")[1]["error"]["message"])
+        self.assertFalse(first.is_ready())
 
 
 class Addresses(Case):

@@ -204,9 +204,11 @@ class Recover(Case):
         first.end()
         self.come_back(*others)
         eventually("they go on", lambda: others[0].ctl("kv", "put", "k", "v", timeout=2)[0] == 0)
+        eventually("they run the VM", lambda: set(runs_on()) & {2, 3})
         first.start()
         self.end_by_themselves(old, *others)
         eventually("it runs on the survivor again", lambda: runs_on() == [1])
+        eventually("nothing stays frozen there", lambda: [node for node, _ in watch.alive()[vm]] == [1])
 
     def test_a_backup_that_is_tried_elsewhere_ends_nobody(self):
         cluster = self.cluster(2)
