@@ -50,9 +50,7 @@ void let_vms_finish(const stopping_node& node) {
   const auto lease = std::clamp<std::chrono::seconds>(longest + stop_max, limits::planned_lease,
                                                       limits::planned_lease_max);
   if (!hold_lease(node, lease) && vms.count() != 0)
-    spdlog::warn(
-        "no leader has agreed to a longer lease: its VMs may go on for {} s without this node",
-        std::chrono::seconds(limits::lease_duration).count());
+    spdlog::warn("no leader has agreed to a longer lease: VMs are killed when the usual one ends");
   if (!vms.wait()) return;
   caf::anon_send(node.links.state, actors::leave_atom::value);
   const auto until = clock::now() + plan_max;

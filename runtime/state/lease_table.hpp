@@ -1,7 +1,7 @@
 // Node leases, the leader's side: who may still be running VMs, and since when provably nobody is.
 //
 // A VM of a dead node may be started elsewhere only when the dead node can no longer be running it.
-// A node runs VMs only while it holds a lease (its guards kill them when the lease ends, see
+// A node runs VMs only while it holds a lease (its guards freeze them when the lease ends, see
 // runtime/vm/README.md); it asks the leader for an extension again and again.
 //
 //   node     asks at s ───────────► its lease ends at s + duration, on its own boot-time clock
