@@ -12,6 +12,7 @@
 #include "runtime/base/flags.hpp"
 #include "runtime/base/home.hpp"
 #include "runtime/base/named_file.hpp"
+#include "runtime/base/node_number.hpp"
 #include "runtime/base/settings.hpp"
 #include "runtime/base/suggest.hpp"
 #include "runtime/base/system.hpp"
@@ -307,7 +308,14 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
     out.warnings.push_back("metrics: " + to_string(out.config.metrics) +
                            " is not a loopback address: whoever reaches it reads this node's "
                            "metrics and health, without TLS or a password");
-  if (out.config.name.empty()) out.config.name = "node-" + to_string(out.config.id);
+  const auto number = to_string(out.config.id);
+  auto& called = out.config.name;
+  if (called.empty()) called = "node-" + number;
+  if (reads_as_node_number(called) && called != number && called != "node-" + number)
+    out.warnings.push_back("name: \"" + called +
+                           "\" reads as the number of another node, so commands and answers call "
+                           "this one node " +
+                           number);
   return out;
 }
 

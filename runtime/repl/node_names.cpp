@@ -4,6 +4,7 @@
 
 #include "messages/node_name.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/base/node_number.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 
@@ -13,6 +14,14 @@ namespace {
 constexpr std::string_view before_id = "node ";
 
 bool is_number(std::string_view text) { return parse_unsigned(text).has_value(); }
+
+/// The name that a word for a node stands for; empty: it is a number, or the command's to refuse.
+std::string name_in(const invocation& inv, std::string word) {
+  for (auto& c : word)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  const bool is_any_node = word == "any" && inv.spec->name() == "vm set";
+  return is_number(word) || !is_dns_label(word) || is_any_node ? std::string{} : word;
+}
 
 /// Calls `f(text)` for each word that stands for a node, while it returns true.
 template <class Invocation, class F>
@@ -37,7 +46,7 @@ node_names::node_names(const command_result& answer) {
 }
 
 void node_names::add(std::uint64_t id, const std::string& name) {
-  if (is_own_node_name(id, name)) names_[id] = name;
+  if (is_own_node_name(id, name) && !reads_as_node_number(name)) names_[id] = name;
 }
 
 std::string node_names::of(std::uint64_t id) const {
@@ -81,26 +90,38 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
                        errc::not_found);
 }
 
-request ask_for_names(std::uint32_t timeout_ms) {
+request ask_for_names(std::uint32_t timeout_ms, names_from whom) {
+  const bool is_local = whom == names_from::this_node;
   pb::Query q;
-  q.set_stale(true);
+  q.set_stale(is_local);
   q.mutable_node_list()->set_names(true);
   request_context c;
   c.timeout_ms = timeout_ms;
-  return build::make_request(frame_kind::local, q, c);
+  return build::make_request(is_local ? frame_kind::local : frame_kind::query, q, c);
+}
+
+bool is_from_a_witness(const command_result& answer) {
+  return answer.failure.code == errc::invalid_state;
 }
 
 bool names_a_node(const invocation& inv) {
-  return !for_each_node(inv, [](const std::string& word) {
-    return is_number(word) || !is_dns_label(word);  // what is neither is refused by the command
-  });
+  if (inv.spec->act == action::watch) {
+    const auto watched = parse_command(inv.args);
+    return watched && watched->spec->act != action::watch && names_a_node(*watched);
+  }
+  return !for_each_node(inv, [&](const std::string& word) { return name_in(inv, word).empty(); });
+}
+
+bool tells_of_nodes_meanwhile(const invocation& inv) {
+  return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain";
 }
 
 tl::expected<void, error> put_numbers(const node_names& names, invocation& inv) {
   tl::expected<void, error> out;
   for_each_node(inv, [&](std::string& word) {
-    if (is_number(word) || !is_dns_label(word)) return true;
-    const auto id = names.id_of(word);
+    const auto name = name_in(inv, word);
+    if (name.empty()) return true;
+    const auto id = names.id_of(name);
     if (id)
       word = std::to_string(*id);
     else

@@ -23,7 +23,7 @@ class node_names {
   /// Of a list of nodes; anything else tells of none.
   explicit node_names(const command_result& answer);
 
-  /// One that says no more than the number is none.
+  /// One that says no more than the number, or reads as another number, is none.
   void add(std::uint64_t id, const std::string& name);
 
   /// "3", or "alpha".
@@ -39,14 +39,21 @@ class node_names {
   std::map<std::uint64_t, std::string> names_;
 };
 
-/// To be answered at once by the node that is asked.
-[[nodiscard]] request ask_for_names(std::uint32_t timeout_ms);
+enum class names_from : std::uint8_t {
+  this_node,  // at once, also without a majority
+  leader,
+};
+[[nodiscard]] request ask_for_names(std::uint32_t timeout_ms, names_from whom);
+/// Of the answer of this node: it knows no names, and passes a question to the leader on.
+[[nodiscard]] bool is_from_a_witness(const command_result& answer);
 
 /// Whether something stands for a node that is no number.
 [[nodiscard]] bool names_a_node(const invocation& inv);
 /// Puts numbers in their places. Errors: as id_of.
 [[nodiscard]] tl::expected<void, error> put_numbers(const node_names& names, invocation& inv);
 
+/// Whether a command may speak of nodes before it ends.
+[[nodiscard]] bool tells_of_nodes_meanwhile(const invocation& inv);
 /// Whether numbers of nodes are in what a person is to read.
 [[nodiscard]] bool tells_of_nodes(const command_result& r);
 

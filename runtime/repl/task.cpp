@@ -6,6 +6,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build.hpp"
+#include "runtime/repl/node_names.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 
@@ -107,6 +108,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
   inner_ = std::move(*inner);
   if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
   inner_.nodes = outer_.nodes;
+  if (const auto ok = put_numbers(inner_.names(), inner_); !ok) broken_ = ok.error();
   const auto each_ms = outer_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, one_look_ms);
   procedure_ = make_watch({.inv = inner_, .timeout_ms = each_ms, .who = who_}, pause_ms);
 }

@@ -177,10 +177,30 @@ command_result ask_once(port& p, const request& r) {
   return std::move(*out);
 }
 
+namespace {
+
+command_result ask_for_node_names(port& p, std::uint32_t patience_ms) {
+  auto known = ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::this_node));
+  if (!repl::is_from_a_witness(known)) return known;
+  return ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::leader));
+}
+
+/// For what is shown: numbers do, too.
+void learn_node_names(port& p, repl::invocation& inv) {
+  constexpr std::uint32_t patience_ms = 300;
+  if (const auto known = ask_for_node_names(p, patience_ms); known.ok())
+    inv.nodes = std::make_shared<const repl::node_names>(known);
+}
+
+}  // namespace
+
 tl::expected<void, error> number_nodes(port& p, repl::invocation& inv) {
   constexpr std::uint32_t patience_ms = 5000;
-  if (!repl::names_a_node(inv)) return {};
-  const auto known = ask_once(p, repl::ask_for_names(patience_ms));
+  if (!repl::names_a_node(inv)) {
+    if (repl::tells_of_nodes_meanwhile(inv)) learn_node_names(p, inv);
+    return {};
+  }
+  const auto known = ask_for_node_names(p, patience_ms);
   if (!known.ok()) return tl::unexpected(known.failure);
   auto names = std::make_shared<const repl::node_names>(known);
   inv.nodes = names;
@@ -188,10 +208,7 @@ tl::expected<void, error> number_nodes(port& p, repl::invocation& inv) {
 }
 
 void name_nodes(port& p, const command_result& r, repl::invocation& inv) {
-  constexpr std::uint32_t patience_ms = 300;  // the answer is here: numbers do, too
-  if (inv.nodes || !repl::tells_of_nodes(r)) return;
-  inv.nodes =
-      std::make_shared<const repl::node_names>(ask_once(p, repl::ask_for_names(patience_ms)));
+  if (!inv.nodes && repl::tells_of_nodes(r)) learn_node_names(p, inv);
 }
 
 std::vector<std::string> ask_names(port& p, const completion& wanted, std::uint32_t timeout_ms) {

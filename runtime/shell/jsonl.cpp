@@ -5,6 +5,7 @@
 
 #include "messages/check.hpp"
 #include "runtime/base/nesting.hpp"
+#include "runtime/base/units.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/ctl_exit.hpp"
 #include "runtime/shell/typed.hpp"
@@ -255,10 +256,30 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   // A line's own timeout also bounds commands that would wait longer by default.
   if (spec.timeout_ms) inv->flags["--timeout"] = {std::to_string(*spec.timeout_ms) + "ms"};
   if (spec.id.empty()) ++plain_running_;
-  running_.push_back(
-      {spec.id, *inv, task(*inv, std::move(spec.op), options_.timeout_ms, asker::program)});
+  running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, asker::program)});
   const auto at = std::prev(running_.end());
+  if (repl::names_a_node(*inv))
+    return number_nodes(at, std::move(spec.op), repl::names_from::this_node);
   step(at, at->work.start(now));
+}
+
+/// The command begins when numbers have taken the place of the names of its nodes.
+void jsonl_session::number_nodes(std::list<running>::iterator at, operation_id op,
+                                 repl::names_from whom) {
+  const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
+  const auto patience_ms =
+      std::clamp<std::uint64_t>(own_ms.value_or(options_.timeout_ms), 1, options_.timeout_ms);
+  const auto question = repl::ask_for_names(static_cast<std::uint32_t>(patience_ms), whom);
+  port_.submit(question, [this, at, op = std::move(op), whom](const reply& answer) {
+    const auto known = result_of(answer);
+    if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
+      return number_nodes(at, op, repl::names_from::leader);
+    if (!known.ok()) return finish(at, result_of(known.failure));
+    if (const auto ok = repl::put_numbers(repl::node_names(known), at->inv); !ok)
+      return finish(at, result_of(ok.error()));
+    at->work = task(at->inv, op, options_.timeout_ms, asker::program);
+    step(at, at->work.start(now_));
+  });
 }
 
 void jsonl_session::step(std::list<running>::iterator at, task::step s) {

@@ -22,6 +22,7 @@
 #include <string>
 #include <string_view>
 
+#include "runtime/repl/node_names.hpp"
 #include "runtime/repl/port.hpp"
 #include "runtime/repl/task.hpp"
 
@@ -70,6 +71,7 @@ class jsonl_session {
   void take_lines(repl::task_clock now);
   void take_line(std::string_view line, repl::task_clock now);
   void start(line_spec spec, repl::task_clock now);
+  void number_nodes(std::list<running>::iterator at, repl::operation_id op, repl::names_from whom);
   void step(std::list<running>::iterator at, repl::task::step s);
   void finish(std::list<running>::iterator at, const repl::command_result& r);
   void answer_plain_in_order();

@@ -318,7 +318,7 @@ class shell {
       show(r, shown, json);
       fit_screen_ = false;
     };
-    hooks.note = [this](const std::string& text) { tell(text); };
+    hooks.note = [&](const std::string& text) { tell(shown.names().in(text)); };
     if (terminal_ != nullptr) {
       if (::isatty(STDERR_FILENO) == 1) hooks.progress = show_progress;
       hooks.confirm = [this](const std::string& question) { return is_wanted(question); };

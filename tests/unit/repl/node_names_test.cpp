@@ -27,7 +27,7 @@ TEST(node_names, of_a_node_that_was_given_none_is_its_number) {
 }
 
 TEST(node_names, stand_wherever_a_node_is_wanted) {
-  for (const std::string line : {"node drain rack-7", "vm move web --to rack-7",
+  for (const std::string line : {"node drain rack-7", "vm move web --to rack-7", "node show Rack-7",
                                  "vm list --node rack-7", "disk list --node=rack-7"}) {
     auto inv = command(line);
     EXPECT_TRUE(names_a_node(inv)) << line;
@@ -41,6 +41,23 @@ TEST(node_names, stand_wherever_a_node_is_wanted) {
   EXPECT_EQ(usual.arg(0), "5");
   EXPECT_FALSE(names_a_node(command("node show 2")));
   EXPECT_FALSE(names_a_node(command("vm show rack-7"))) << "that is a VM";
+  EXPECT_FALSE(names_a_node(command("vm set web --node any"))) << "that is none";
+  EXPECT_TRUE(names_a_node(command("watch vm list --node rack-7")));
+}
+
+TEST(node_names, that_read_as_the_number_of_another_node_do_not_count) {
+  node_names names;
+  names.add(3, "2");
+  names.add(4, "node-2");
+  EXPECT_EQ(names.of(3), "3");
+  EXPECT_EQ(names.of(4), "4");
+  EXPECT_EQ(names.id_of("node-2"), 2U);
+}
+
+TEST(node_names, are_needed_beforehand_by_commands_that_speak_before_they_end) {
+  for (const char* line : {"watch vm list", "vm logs web --follow", "node drain 1"})
+    EXPECT_TRUE(tells_of_nodes_meanwhile(command(line))) << line;
+  EXPECT_FALSE(tells_of_nodes_meanwhile(command("kv get k")));
 }
 
 TEST(node_names, that_are_nobodys_or_of_two_are_refused) {
