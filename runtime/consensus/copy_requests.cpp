@@ -37,15 +37,16 @@ void copy_requests::forget_arrivals(const state::machine& m, std::uint64_t now_n
     const auto vm = m.vm(id);
     if (!vm || now_ns - left.since_ns >= arrives_ns) return true;
     if (vm->node() == left.from.value()) return vm->move_to() == 0 && !asked_.contains(id);
-    return vm->phase() == pb::PHASE_RUNNING || vm->phase() == pb::PHASE_FAILED ||
-           vm->desired() != pb::DESIRED_RUNNING;
+    return vm->phase() == pb::PHASE_RUNNING || vm->desired() != pb::DESIRED_RUNNING;
   });
 }
 
-/// That have left the node, and do not run yet.
+/// That have left the node, and do not run yet. One that has failed holds up only its own group.
 std::size_t copy_requests::on_their_way(const state::machine& m, node_id from) const {
   return static_cast<std::size_t>(std::ranges::count_if(departures_, [&](const auto& each) {
-    return each.second.from == from && m.vm(each.first)->node() != from.value();
+    const auto vm = m.vm(each.first);
+    return each.second.from == from && vm->node() != from.value() &&
+           vm->phase() != pb::PHASE_FAILED;
   }));
 }
 
@@ -83,7 +84,9 @@ void copy_requests::drain(const state::machine& m, std::int64_t unix_ms, std::ui
       if (state::plan_of_move(*inventory, *vm, {.listed_max = 1, .rejected_max = 0}).node() == 0)
         continue;  // the others are full: no entry says so again and again
       asked = now_ns;
-      departures_[vm_id{vm->id()}] = {n.id, group_of(*vm), now_ns};
+      // Its group loses nothing where it has failed already.
+      const bool was_down = vm->phase() == pb::PHASE_FAILED;
+      departures_[vm_id{vm->id()}] = {n.id, was_down ? std::string{} : group_of(*vm), now_ns};
       ++leaving;
       pb::Command c;
       c.mutable_vm_move()->set_tenant(vm->spec().tenant());

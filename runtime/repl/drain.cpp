@@ -1,6 +1,7 @@
 // `node drain`: says what cannot leave the node, then tells the cluster, then waits until nothing
 // is there any more and what has left runs elsewhere. Who drains the next node then takes no second
-// VM of a service down.
+// VM of a service down. A VM that boots its own system is `running` before its guest is up, so it
+// has to run for a while (--settle). One that ran here and fails there ends the wait with an error.
 //
 //   cluster status ─► vm list ─► room elsewhere? ─► [refuse] ─► drain it ─► vm list, ... ─► done
 //                                      ▲                                      │
@@ -9,6 +10,8 @@
 // Disks that no VM has leave, too: a node that has the only good copy is not empty before another
 // one has it. The cluster does the work: whoever stops waiting stops nothing (`node undrain` does).
 #include <algorithm>
+#include <map>
+#include <optional>
 #include <set>
 
 #include "messages/cluster.pb.h"
@@ -17,6 +20,7 @@
 #include "runtime/repl/elsewhere.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -26,17 +30,80 @@ using kind = task::step::kind;
 constexpr std::uint32_t patience_ms = 3'600'000;  // VMs have their time to shut down
 constexpr std::uint32_t look_every_ms = 1'000;
 constexpr int looks_in_vain = 10;  // before it is asked why nothing leaves
+constexpr std::uint64_t usual_settle_ms = 10'000;
+constexpr std::uint64_t failing_ms = 30'000;  // in which a restart may help
+
+bool boots_its_own_system(const pb::VmSpec& spec) {
+  return !spec.image().empty() || !spec.qemu().kernel().empty() ||
+         !spec.qemu().disk_image().empty();
+}
+
+bool is_starting(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_PENDING || vm.phase() == pb::PHASE_SCHEDULED ||
+         vm.phase() == pb::PHASE_STARTING;
+}
+
+/// What has been seen of a VM that leaves the node. Times are this side's.
+class departure {
+ public:
+  /// `was_well`: it had not failed before the drain.
+  departure(const pb::Vm& vm, bool was_well) : was_well_(was_well), crashes_(vm.crashes()) {}
+
+  void still_here(const pb::Vm& vm) { crashes_ = vm.crashes(); }
+
+  /// One look at it, elsewhere. True: nobody waits for it any more.
+  bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
+    if (!was_well_) return !is_starting(vm);
+    const bool runs = vm.phase() == pb::PHASE_RUNNING;
+    const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
+    crashes_ = vm.crashes();
+    if (has_crashed || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
+    if (!runs || has_crashed) runs_since_ms_.reset();
+    if (!runs) return false;
+    if (!runs_since_ms_) runs_since_ms_ = now_ms;
+    if (now_ms - *runs_since_ms_ < settle_ms) return false;
+    fails_since_ms_.reset();
+    is_lost_ = false;
+    return true;
+  }
+
+  /// It has failed for good, or again and again.
+  [[nodiscard]] bool is_lost() const noexcept { return is_lost_; }
+  /// " on node 2: exited with 1".
+  [[nodiscard]] std::string where_and_why() const {
+    return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + why_;
+  }
+
+ private:
+  void fails(const pb::Vm& vm, std::uint64_t now_ms) {
+    if (!fails_since_ms_) fails_since_ms_ = now_ms;
+    if (vm.node() != 0) node_ = vm.node();
+    if (!vm.reason().empty()) why_ = printable(vm.reason());
+    is_lost_ =
+        vm.spec().restart().when() == pb::RESTART_NEVER || now_ms - *fails_since_ms_ >= failing_ms;
+  }
+
+  bool was_well_;
+  std::uint32_t crashes_;
+  bool is_lost_ = false;
+  std::optional<std::uint64_t> runs_since_ms_;
+  std::optional<std::uint64_t> fails_since_ms_;
+  std::uint64_t node_ = 0;  // where it failed last
+  std::string why_ = "it ends again and again";
+};
 
 class drain final : public procedure {
  public:
-  explicit drain(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(std::max(plan.timeout_ms, patience_ms)) {}
+  explicit drain(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
     if (!checked) return finish_with(checked.error());
     node_ = parse_unsigned(inv_.args[0]).value_or(0);
-    until_ = deadline(now, timeout_ms_);
+    if (const auto text = inv_.value("--settle")) settle_ms_ = parse_duration_ms(*text).value_or(0);
+    const auto usual_ms =
+        std::min<std::uint64_t>(patience_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
+    until_ = deadline(now, std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
     return send(parse_command(std::vector<std::string>{"cluster", "status"}), now);
   }
 
@@ -78,8 +145,10 @@ class drain final : public procedure {
   /// A node that is emptied is switched off next, as a rule.
   task::step judge_votes(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
-    for (const auto& m : r.answer->status().members())
+    for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready") others_.insert(m.id());
+      if (m.id() == node_) was_draining_ = m.state() == "draining";
+    }
     if (inv_.has("--force")) return look(now);
     std::size_t voters = 0;
     std::size_t left = 0;
@@ -106,6 +175,7 @@ class drain final : public procedure {
     vms_.emplace(std::vector<std::string>{"vm", "list"});
     here_ = stay_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ = some_names{};
     room_ = elsewhere{};
+    lost_.reset();
     return vms_->ask(now, until_.left_ms(now));
   }
 
@@ -115,7 +185,7 @@ class drain final : public procedure {
       if (at_ == stage::before) return finish_with(vms_->page());
       return {.what = kind::wait, .wait_ms = look_every_ms};  // a leader may be on its way
     }
-    for (const auto& vm : vms_->page().answer->vms().vms()) take(vm);
+    for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
     at_ = at_ == stage::before ? stage::disks : stage::loose;
     return loose_.ask(inv_, now, until_.left_ms(now));
@@ -165,10 +235,10 @@ class drain final : public procedure {
     return out;
   }
 
-  void take(const pb::Vm& vm) {
+  void take(const pb::Vm& vm, task_clock now) {
     const auto name = shown_name(vm.spec());
     if (vm.node() != node_) {
-      if (at_ == stage::leaving && has_to_start(vm, name)) {
+      if (at_ == stage::leaving && has_to_start(vm, name, now)) {
         starting_.add(name);
         if (vm.node() == 0) room_.add_vm(vm.spec());
       }
@@ -181,17 +251,30 @@ class drain final : public procedure {
     const bool leaves =
         vm.desired() == pb::DESIRED_DELETED || (!others_.empty() && what_binds(vm).empty());
     (leaves ? here_ : stay_).add(name);
-    if (leaves && left_.size() < items_max) left_.insert(name);
+    if (leaves && left_.size() < items_max)
+      left_.try_emplace(name, vm, vm.phase() != pb::PHASE_FAILED).first->second.still_here(vm);
     if (leaves && vm.desired() != pb::DESIRED_DELETED) room_.add_vm(vm.spec());
   }
 
   /// It was on the node, and is on its way up elsewhere.
-  [[nodiscard]] bool has_to_start(const pb::Vm& vm, const std::string& name) const {
-    const bool was_here =
-        left_.contains(name) || (!vm.traces().empty() && *vm.traces().rbegin() == node_);
-    const bool starts = vm.phase() == pb::PHASE_PENDING || vm.phase() == pb::PHASE_SCHEDULED ||
-                        vm.phase() == pb::PHASE_STARTING;
-    return was_here && starts && vm.desired() == pb::DESIRED_RUNNING;
+  bool has_to_start(const pb::Vm& vm, const std::string& name, task_clock now) {
+    if (vm.desired() != pb::DESIRED_RUNNING) return false;
+    auto known = left_.find(name);
+    if (known == left_.end()) {
+      // It left before this command began: with an earlier one, where the node was draining.
+      if (vm.traces().empty() || *vm.traces().rbegin() != node_) return false;
+      if (!was_draining_ || left_.size() >= items_max) return is_starting(vm);
+      known = left_.try_emplace(name, vm, true).first;
+    }
+    auto& seen = known->second;
+    const auto usual_ms = boots_its_own_system(vm.spec()) ? usual_settle_ms : 0;
+    if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
+    if (seen.is_lost() && !lost_)
+      lost_ = make_error(errc::invalid_state, name + " does not run" + seen.where_and_why(),
+                         "the drain goes on; `" +
+                             command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
+                             "` says more");
+    return true;
   }
 
   static bool has_copies_to_spare(const pb::Vm& vm) {
@@ -248,6 +331,7 @@ class drain final : public procedure {
   }
 
   task::step go_on(task_clock now) {
+    if (lost_) return finish_with(*lost_);
     const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
     if (!has_all_of_some && starting_.empty() && (copies_.empty() || inv_.has("--leave")))
       return finish_with(told_);
@@ -280,13 +364,16 @@ class drain final : public procedure {
   some_names stay_;
   some_names copies_;  // of disks of VMs that run elsewhere
   some_names stay_copies_;
-  std::set<std::string> left_;      // VMs that were there, and could leave
-  some_names starting_;             // of these, that do not run yet
-  some_names alone_;                // disks that no VM has, and no other node
-  some_names copied_;               // of which another one is about to have a copy
-  elsewhere room_;                  // for those that are to leave
-  int in_vain_ = 0;                 // looks at which nobody had left
-  std::set<std::uint64_t> others_;  // that could take something
+  std::optional<std::uint64_t> settle_ms_;  // as it was given
+  bool was_draining_ = false;
+  std::map<std::string, departure> left_;  // VMs that were there, and could leave
+  std::optional<error> lost_;              // of the first of these that has failed elsewhere
+  some_names starting_;                    // of these, that do not run yet
+  some_names alone_;                       // disks that no VM has, and no other node
+  some_names copied_;                      // of which another one is about to have a copy
+  elsewhere room_;                         // for those that are to leave
+  int in_vain_ = 0;                        // looks at which nobody had left
+  std::set<std::uint64_t> others_;         // that could take something
   std::string said_;
   command_result told_;
 };

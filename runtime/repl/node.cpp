@@ -20,7 +20,10 @@ constexpr std::array node_list_flags{with_label, limit, after, stale};
 constexpr std::array drain_flags{
     flag_spec{.name = "--leave",
               .help = "leave behind what cannot move, and do not wait for copies of disks"},
-    flag_spec{.name = "--force", .help = "drain even if the other nodes are no majority"}};
+    flag_spec{.name = "--force", .help = "drain even if the other nodes are no majority"},
+    flag_spec{.name = "--settle",
+              .value = "DURATION",
+              .help = "moved VMs must run this long [10s with a system of their own, else 0]"}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {
@@ -36,6 +39,8 @@ template <bool On>
 result node_drain(const invocation& i, const request_context& c) {
   const auto node = node_number(i.arg(0));
   if (!node) return tl::unexpected(node.error());
+  if (const auto text = i.value("--settle"))
+    if (const auto ms = parse_duration_ms(*text); !ms) return at_flag("--settle", ms.error());
   pb::Command command;
   command.mutable_node_drain()->set_node(*node);
   command.mutable_node_drain()->set_drain(On);

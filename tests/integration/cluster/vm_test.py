@@ -13,7 +13,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Node, computes, eventually, is_alive, main  # noqa: E402
+from harness import BIN, Case, Node, computes, eventually, is_alive, main, run  # noqa: E402
 from heartbeats import Heartbeats  # noqa: E402
 
 NOTICE_SECONDS = 5  # a VM that crashed is noticed within 1 s; this much is left to a busy machine
@@ -254,6 +254,22 @@ class Vms(Case):
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
         self.assertIn("no other node can take web (node 2 needs 32", answer["error"]["message"])
         self.assertEqual(self.state_of(cluster, 1), "ready")
+
+    def test_a_drain_fails_where_a_vm_does_not_run_on_its_new_node(self):
+        cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
+        script = self.folder / "service"
+        script.write_text("#!/bin/sh\necho up\nexec sleep 1000\n")
+        script.chmod(0o755)
+        cluster.ok("node", "cordon", "2")
+        cluster.ok("vm", "create", "svc", "--restart", "never", "--command", str(script))
+        eventually("it is up", lambda: "up" in cluster.ok("vm", "logs", "svc")["lines"])
+        self.wait(cluster, "svc")
+        script.unlink()
+        cluster.ok("node", "uncordon", "2")
+        code, _, err = run("node", "drain", "1", "--force", "--connect", cluster[0].address)
+        self.assertEqual(code, 6, err)
+        self.assertRegex(err, "error: svc does not run on node beta: .*No such file")
+        self.assertNotRegex(err, r"node \d", "notes have names, too")
 
     def test_a_crash_is_noticed_and_the_vm_starts_again_after_its_back_off(self):
         cluster = self.cluster(3)

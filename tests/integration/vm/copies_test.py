@@ -120,7 +120,7 @@ class Copies(Case):
         self.assertIn("stays cannot leave", refused["error"]["message"])
         cluster.ok("vm", "delete", "stays")
         for drained in (node, other):
-            cluster.ok("node", "drain", str(drained), timeout=BOOT_SECONDS)
+            cluster.ok("node", "drain", str(drained), "--settle", "0", timeout=BOOT_SECONDS)
             eventually(
                 lambda n=drained: f"node {n} keeps nothing: {cluster.ok('vm', 'show', 'db')}",
                 lambda n=drained: n not in [c["node"] for c in self.disk(cluster, "db")["copies"]]

@@ -142,11 +142,11 @@ TEST_F(drain, two_of_one_service_are_never_down_at_once) {
   ASSERT_EQ(f.vm("replica1").node(), 3U);
   now_ns += 3000 * ms;
   EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other starts";
-  f.observe("replica1", pb::PHASE_RUNNING);
-  now_ns += 3000 * ms;
-  // The only other node has the first one: until somebody makes room the second one stays.
-  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2")));
   come(4);
+  f.observe("replica1", pb::PHASE_FAILED);
+  now_ns += 3000 * ms;
+  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other failed";
+  f.observe("replica1", pb::PHASE_RUNNING);
   now_ns += 3000 * ms;
   EXPECT_THAT(names(due()), ::testing::Contains("replica2"));
 }

@@ -538,21 +538,65 @@ TEST_F(procedure_test, a_drain_ends_when_what_is_left_has_lost_its_room) {
   EXPECT_TRUE(run("node drain 1 --leave", node).ok());
 }
 
-TEST_F(procedure_test, a_drain_ends_when_what_has_left_runs_elsewhere) {
-  bool drains = false;
-  int looks = 0;  // since it drains
-  const auto node = [&](const request& q) {
+/// `web` is on node 3 once node 1 drains. `change` is told the number of the look since then.
+auto moving_web(int& looks, auto change) {
+  looks = 0;
+  return [&looks, change, drains = false](const request& q) mutable {
     drains = drains || q.kind == frame_kind::command;
     auto a = answer_of_drained(q, true);
-    if (!drains || !a.has_vms()) return a;
+    if (!a.has_vms()) return a;
     auto& web = *a.mutable_vms()->mutable_vms(0);
-    web.set_node(3);
-    web.set_phase(++looks < 5 ? pb::PHASE_STARTING : pb::PHASE_RUNNING);
+    if (drains) web.set_node(3);
+    change(web, drains ? ++looks : 0);
     return a;
   };
-  EXPECT_TRUE(run("node drain 1", node).ok());
+}
+
+TEST_F(procedure_test, a_drain_ends_when_what_has_left_runs_elsewhere) {
+  int looks = 0;
+  const auto starts = [](pb::Vm& web, int look) {
+    if (look > 0 && look < 5) web.set_phase(pb::PHASE_STARTING);
+  };
+  EXPECT_TRUE(run("node drain 1", moving_web(looks, starts)).ok());
   EXPECT_EQ(looks, 5);
   EXPECT_EQ(notes.back(), "starting elsewhere: web");
+}
+
+TEST_F(procedure_test, a_drain_fails_when_what_ran_keeps_failing_elsewhere) {
+  int looks = 0;
+  const auto fails_in = [&looks](int first, int last, pb::RestartWhen when = {}) {
+    return moving_web(looks, [=](pb::Vm& web, int look) {
+      web.mutable_spec()->mutable_restart()->set_when(when);
+      if (look < first || look > last) return;
+      web.set_phase(pb::PHASE_FAILED);
+      web.set_reason("exited with 1");
+    });
+  };
+  const auto r = run("node drain 1", fails_in(1, 1000));
+  EXPECT_EQ(r.failure.message, "web does not run on node 3: exited with 1");
+  EXPECT_EQ(looks, 31);
+  EXPECT_FALSE(run("node drain 1", fails_in(1, 1000, pb::RESTART_NEVER)).ok());
+  EXPECT_EQ(looks, 1) << "nothing starts it again";
+  EXPECT_TRUE(run("node drain 1", fails_in(1, 5)).ok());
+  EXPECT_EQ(looks, 6) << "a restart has helped";
+  EXPECT_TRUE(run("node drain 1", fails_in(0, 1000)).ok()) << "it had failed before";
+}
+
+TEST_F(procedure_test, a_drain_waits_until_what_boots_its_own_system_has_settled) {
+  int looks = 0;  // a second apart
+  const auto looks_of = [&](const std::string& line, const char* image, int crash = 1000) {
+    const auto boots = [=](pb::Vm& web, int look) {
+      web.mutable_spec()->set_image(image);
+      web.set_crashes(look < crash ? 2 : 3);
+    };
+    return run(line, moving_web(looks, boots)).ok() ? looks : -1;
+  };
+  EXPECT_EQ(looks_of("node drain 1", "debian"), 11);
+  EXPECT_EQ(looks_of("node drain 1", "debian", 5), 15) << "it begins anew after a crash";
+  EXPECT_EQ(looks_of("node drain 1 --settle 0", "debian"), 1);
+  EXPECT_EQ(looks_of("node drain 1 --settle 3s", ""), 4);
+  EXPECT_GT(looks_of("node drain 1 --settle 61m", ""), 3600) << "longer than the usual timeout";
+  EXPECT_EQ(looks_of("node drain 1 --settle soon", ""), -1);
 }
 
 TEST_F(procedure_test, a_drain_waits_for_the_only_copy_of_a_disk_that_no_vm_has) {
