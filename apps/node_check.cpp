@@ -1,6 +1,7 @@
 #include "apps/node_check.hpp"
 
 #include <fmt/format.h>
+#include <netdb.h>
 #include <unistd.h>
 
 #include <array>
@@ -43,13 +44,12 @@ std::string proc_text(const net::address& a) {
   return out;
 }
 
+bool is_any(const std::string& host) { return host.find_first_not_of('0') == std::string::npos; }
+
 /// Sockets that stand in the way of whoever wants to listen there, by inode.
 std::set<std::string> listeners_at(const net::address& where) {
   constexpr std::string_view listens = "0A";
   const auto own = proc_text(where);
-  const auto is_any = [](const std::string& host) {
-    return host.find_first_not_of('0') == std::string::npos;
-  };
   std::set<std::string> out;
   for (const char* table : {"/proc/net/tcp", "/proc/net/tcp6"}) {
     std::ifstream in{table};
@@ -84,14 +84,54 @@ bool holds(pid_t pid, std::set<std::string> sockets) {
   return is_hidden || sockets.empty();
 }
 
-start_result<void> check_port(const endpoint& wanted, pid_t node) {
-  const auto where = net::address::parse(to_string(wanted));
-  if (!where) return refused(exit_code::configuration, where.error().message);
-  const auto taken = net::listen_on(*where);
+start_result<void> check_port(const net::address& where, pid_t node) {
+  const auto taken = net::listen_on(where);
   if (taken) return {};
-  const auto in_the_way = listeners_at(*where);
+  const auto in_the_way = listeners_at(where);
   if (node != 0 && !in_the_way.empty() && holds(node, in_the_way)) return {};
   return refused(exit_code::bind, taken.error().message);
+}
+
+/// Whether one who listens at the first keeps another from listening at the second.
+bool overlap(const net::address& a, const net::address& b) {
+  if (a.port() == 0 || a.port() != b.port() || a.kind() != b.kind()) return false;
+  return proc_text(a) == proc_text(b) || is_any(proc_text(a)) || is_any(proc_text(b));
+}
+
+/// The address of metrics is the only one that may have a host's name.
+endpoint resolved(endpoint e) {
+  if (net::address::parse(to_string(e))) return e;
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  if (::getaddrinfo(e.host.c_str(), nullptr, &hints, &found) != 0) return e;
+  std::array<char, NI_MAXHOST> host{};
+  if (::getnameinfo(found->ai_addr, found->ai_addrlen, host.data(), host.size(), nullptr, 0,
+                    NI_NUMERICHOST) == 0)
+    e.host = host.data();
+  ::freeaddrinfo(found);
+  return e;
+}
+
+start_result<void> check_ports(const node_config& config) {
+  const auto node = running_node(config.data_dir);
+  const auto bind = net::address::parse(to_string(config.bind));
+  if (!bind) return refused(exit_code::configuration, bind.error().message);
+  if (auto ok = check_port(*bind, node); !ok) return ok;
+  const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
+  if (!metrics)
+    return refused(exit_code::bind, "metrics: no address is known of " + config.metrics.host);
+  if (overlap(*bind, *metrics))
+    return refused(exit_code::bind, "metrics: " + metrics->to_string() +
+                                        " is the port of bind, too. Each needs its own");
+  return check_port(*metrics, node);
+}
+
+start_result<void> check_dialled(const node_config& config) {
+  for (const auto& [id, where] : config.dial)
+    if (const auto parsed = net::address::parse(to_string(where)); !parsed)
+      return refused(exit_code::configuration, "dial: " + parsed.error().message);
+  return {};
 }
 
 start_result<void> check_advertised(const node_config& config) {
@@ -111,7 +151,8 @@ std::string existing_part(std::string path) {
   return path.empty() ? "." : path;
 }
 
-start_result<void> check_data(const node_config& config) {
+/// Returns whose data it holds; 0: no cluster's yet.
+start_result<cluster_id> check_data(const node_config& config) {
   storage::posix_file_system files;
   const auto owner = storage::owner_for(files, config.data_dir, config.id);
   if (!owner)
@@ -120,11 +161,13 @@ start_result<void> check_data(const node_config& config) {
   const bool has_cluster = owner->has_value() && (*owner)->cluster.value() != 0;
   if (!has_cluster && !config.bootstrap && config.join.empty())
     return refused(exit_code::configuration, no_cluster_yet(config));
+  if (has_cluster)
+    if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
   const auto trial = existing_part(config.data_dir) + "/.blixard-check";
   const auto written = write_file(trial, std::string(written_bytes, '\n'), true);
   ::unlink((trial + ".tmp").c_str());
   ::unlink(trial.c_str());
-  if (written) return {};
+  if (written) return has_cluster ? (*owner)->cluster : cluster_id{};
   const bool is_full = written.error().code == errc::disk_full;
   return refused(is_full ? exit_code::no_space : exit_code::write_failed, written.error().message);
 }
@@ -141,11 +184,12 @@ start_result<void> check_start(const node_config& config) {
                                          : loaded.error().message + ": " + loaded.error().hint);
     tls = std::move(*loaded);
   }
-  if (auto ok = check_data(config); !ok) return ok;
-  const auto node = running_node(config.data_dir);
-  for (const auto* port : {&config.bind, &config.metrics})
-    if (auto ok = check_port(*port, node); !ok) return ok;
-  if (auto ok = check_advertised(config); !ok) return ok;
+  const auto cluster = check_data(config);
+  if (!cluster) return tl::unexpected(cluster.error());
+  for (const auto check : {check_ports, check_advertised, check_dialled})
+    if (auto ok = check(config); !ok) return ok;
+  if (*cluster && !config.join.empty())
+    if (auto ok = check_join(config, tls, *cluster); !ok) return ok;
   return check_certificate(config, tls);
 }
 

@@ -10,7 +10,7 @@
 
 namespace blixard::apps {
 
-/// Blocks for two seconds at most, where other members do not answer.
+/// Blocks for three seconds at most, where other members do not answer.
 [[nodiscard]] start_result<void> check_start(const node_config& config);
 
 }  // namespace blixard::apps

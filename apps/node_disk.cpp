@@ -303,6 +303,14 @@ start_result<void> check_join(const node_config& config, const tls_ptr& tls, clu
                               : "give this node an empty data directory"));
 }
 
+start_result<void> check_witness(const node_config& config) {
+  if (!config.witness) return {};
+  storage::posix_file_system files;
+  const auto found = storage::store::examine(files, config.data_dir);
+  if (!found) return {};  // a running node may have dropped a file meanwhile
+  return is_witness(config, *found).map([](bool) {});
+}
+
 std::string no_cluster_yet(const node_config& config) {
   return config.data_dir +
          " holds no cluster yet: start the first node with --bootstrap, the others with --join "
@@ -318,12 +326,13 @@ start_result<void> check_certificate(const node_config& config, const tls_ptr& t
   for (const auto& m : load_peers(config.data_dir))
     if (const auto where = parse_endpoint(m.address); where && m.id != config.id)
       others.push_back(*where);
-  if (!tls || others.empty()) return {};
+  if (others.empty()) return {};
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
   const auto got = ask({others, tls}, frame_kind::local, to_slice(who), 2000);
   if (got.code != errc::unauthenticated) return {};
+  if (!tls) return fail(exit_code::tls, "the other members use TLS: " + got.why);
   return fail(exit_code::tls, "the other members do not take this certificate: " + got.why);
 }
 

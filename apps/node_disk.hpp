@@ -90,13 +90,17 @@ struct admission_ticket {
 [[nodiscard]] start_result<void> check_join(const node_config& config, const tls_ptr& tls,
                                             cluster_id ours);
 
+/// Without a lock or a change. Error: a member with data is to become a witness (exit 3).
+[[nodiscard]] start_result<void> check_witness(const node_config& config);
+
 /// Of a data directory that was never part of one, where nobody says how it becomes one.
 [[nodiscard]] std::string no_cluster_yet(const node_config& config);
 /// Of an advertised address.
 [[nodiscard]] std::string not_dialled(const std::string& address);
 
-/// Whether the other members take this certificate, as far as one of them answers. Errors: exit
-/// code 14.
+/// Whether the other members take this certificate, or a node without one, as far as one of them
+/// answers. Errors: exit code 14. A member's start does not ask: whoever switches a cluster to or
+/// from TLS has to start one node first.
 [[nodiscard]] start_result<void> check_certificate(const node_config& config, const tls_ptr& tls);
 
 /// Asks the members in `config.join` to admit this node, again and again for up to a minute (the

@@ -316,7 +316,13 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
     std::string_view name;
     std::uint64_t value, min, max;
   };
+  // A cluster registers no node with more. A preset offers more than it is given.
+  constexpr std::uint64_t labels_max = 64;
+  const auto offered_max = std::uint64_t{1} << (c.overcommit.empty() ? 50 : 49);
   const std::array bounds{
+      bound{"memory", c.memory_bytes, 0, offered_max},
+      bound{"disk", c.disk_bytes, 0, offered_max},
+      bound{"labels", c.labels.size(), 0, labels_max},
       bound{"snapshot-entries", c.snapshot_entries, 1, std::uint64_t{1} << 40},
       bound{"segment-bytes", c.segment_bytes, 64 * limits::KiB, 2 * limits::GiB},
       bound{"max-frame-bytes", c.max_frame_bytes, frame_min_bytes, 512 * limits::MiB},

@@ -18,7 +18,7 @@ sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
 from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, main, run  # noqa: E402
 
-USAGE, CONFIGURATION, TLS = 2, 3, 14  # of a node
+USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # of a node
 NOT_AUTHORISED = 4  # of a client
 
 
@@ -268,6 +268,44 @@ class Refuses(TlsCase):
             TLS, *self.certs.flags("node-5"), "--bootstrap", says=["has expired on"], number=5
         )
         self.assertFalse((self.folder / "refused/node1").exists(), "before anything is made")
+
+    def test_a_check_of_settings_ends_as_the_start_with_them_does(self):
+        first, node = self.tls_cluster(2)
+        stranger = Node(self.folder / "stranger", 1, ["--backend", "process", "--bootstrap"])
+        stranger.log_path.parent.mkdir()
+        self.addCleanup(stranger.end)
+        stranger.start(*self.certs.flags("node-1"))
+        foreign = Certificates(self.folder / "foreign", 2)
+        own = self.certs.flags("node-2")
+        usual = {"--bind": node.address, "--metrics": node.metrics, **dict(zip(own[::2], own[1::2]))}
+        ca, cert, key = foreign.files("node-2")
+        rows = [
+            (CONFIGURATION, {"--witness": "true"}),
+            (FOREIGN, {"--join": stranger.address}),
+            (BIND, {"--metrics": node.address}),
+            (BIND, {"--bind": "192.0.2.1:7001"}),  # reserved for documents: no host has it
+            (CONFIGURATION, {"--dial": "1=foo:7001"}),
+            (CONFIGURATION, {"--memory": "2P"}),
+            (TLS, {"--tls-cert": cert, "--tls-key": key}),
+        ]
+
+        def ends_with(changes, *check):
+            flags = [f"{k}={v}" for k, v in {**usual, **changes}.items() if v]
+            return run("node", *check, "--id=2", f"--data-dir={node.data}", "--backend=process", *flags)[0]
+
+        self.assertEqual(ends_with({"--join": first.address}, "--check"), 0)
+        self.assertEqual(ends_with({"--metrics": "127.1:0"}, "--check"), 0, "resolved, as a name is")
+        checked = [ends_with(changes, "--check") for _, changes in rows]
+        # With these it would start, and be alone.
+        self.assertEqual(ends_with({"--tls-ca": ca, "--tls-cert": cert, "--tls-key": key}, "--check"), TLS)
+        plain = dict.fromkeys(own[::2])
+        self.assertEqual(ends_with(plain, "--check"), TLS)
+        node.kill()
+        for (code, changes), of_check in zip(rows, checked):
+            with self.subTest(changes):
+                self.assertEqual((of_check, ends_with(changes)), (code, code))
+        first.kill()
+        self.assertEqual(ends_with(plain, "--check"), 0, "with all nodes stopped TLS can be switched")
 
     def test_a_node_that_does_not_belong_is_not_admitted(self):
         first = self.tls_cluster(1)[0]

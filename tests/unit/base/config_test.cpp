@@ -441,6 +441,27 @@ TEST(config, a_variable_that_wins_over_the_file_is_told_with_both_places) {
   EXPECT_EQ(warnings({{"BLIXARD_MEMORY", "1G"}}, {}), strings{}) << "the file does not say";
 }
 
+TEST(config, a_name_that_reads_as_the_number_of_another_node_is_allowed_and_warned_of) {
+  const auto warnings = [](const char* name) {
+    return parse_node_config(with_required({"--name", name}), sources({})).value().warnings.size();
+  };
+  for (const char* name : {"2", "node-2"}) EXPECT_EQ(warnings(name), 1U) << name;
+  for (const char* name : {"1", "node-1", "rack-2", "2a"}) EXPECT_EQ(warnings(name), 0U) << name;
+}
+
+TEST(config, a_node_offers_no_more_than_a_cluster_registers) {
+  for (const char* flag : {"--memory", "--disk"}) {
+    EXPECT_TRUE(parse(with_required({flag, "1P"}))) << flag;
+    EXPECT_FALSE(parse(with_required({flag, "2P"}))) << flag;
+    EXPECT_FALSE(parse(with_required({flag, "1P", "--overcommit", "aggressive"}))) << flag;
+  }
+  strings labels;
+  for (int i = 0; i < 64; ++i) labels.push_back("--label=k" + std::to_string(i) + "=v");
+  EXPECT_TRUE(parse(with_required(labels)));
+  labels.emplace_back("--label=one=more");
+  EXPECT_FALSE(parse(with_required(labels)));
+}
+
 TEST(config, metrics_that_others_can_reach_are_allowed_and_warned_of) {
   const auto warnings_at = [](const char* where) {
     const auto r = parse_node_config(with_required({"--metrics", where}), sources({}));
