@@ -33,6 +33,19 @@ class Disk(Case):
         (self.folder / f"node{number}").symlink_to(path / "data")
         return self.cluster(3, *FLAGS), path
 
+    def test_a_node_without_free_inodes_has_a_full_disk(self):
+        path = mount(self, "256m", "nr_inodes=200")
+        (path / "data").mkdir()
+        (self.folder / "node1").symlink_to(path / "data")
+        node = self.cluster(1, *FLAGS)[0]
+        ballast = [path / f"empty{i}" for i in range(os.statvfs(path).f_favail - 8)]
+        for file in ballast:
+            file.touch()
+        eventually("the cluster knows", lambda: self.state_of(node, node) == "disk_full")
+        for file in ballast:
+            file.unlink()
+        eventually("it has room again", lambda: self.state_of(node, node) == "ready")
+
     def leads(self, cluster, node):
         cluster.ok("cluster", "transfer", str(node.number))
         eventually(f"node {node.number} leads", lambda: cluster.leader() is node)

@@ -5,12 +5,12 @@ import subprocess
 LIBRARY = os.environ.get("BLIXARD_FAILING_DISK")  # made of failing_disk.cpp
 
 
-def mount(case, size):
+def mount(case, size, *options):
     """A file system of its own, below the test's folder; skips the test where that is forbidden."""
     path = case.folder / f"mount{size}"
     path.mkdir()
     done = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path],
+        ["mount", "-t", "tmpfs", "-o", ",".join([f"size={size}", *options]), "tmpfs", path],
         capture_output=True,
         text=True,
         check=False,
