@@ -117,6 +117,14 @@ std::string shown_state(const pb::Node& n) {
   return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
 }
 
+/// A disk that cannot be written has no free space for VMs.
+std::uint64_t usable_disk_bytes(const pb::Node& n) {
+  const auto state = shown_state(n);
+  const auto all = n.capacity().disk_bytes();
+  const bool is_shut = state == "disk_full" || state == "read_only";
+  return is_shut ? std::min(all, n.allocated().disk_bytes()) : all;
+}
+
 std::string node_text(const pb::Node& n) {
   text_fields f;
   f.add("id", std::to_string(n.id()));
@@ -126,7 +134,7 @@ std::string node_text(const pb::Node& n) {
   f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " used");
   f.add("memory",
         size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " used");
-  f.add("disk", size_used_of(n.allocated().disk_bytes(), n.capacity().disk_bytes()) + " used");
+  f.add("disk", size_used_of(n.allocated().disk_bytes(), usable_disk_bytes(n)) + " used");
   f.add("host", host_text(n));
   f.add("overcommit", n.overcommit());
   f.add("backends", dash_if(n.backends().empty(), backends_text(n)));
@@ -156,7 +164,7 @@ std::string nodes_text(const pb::NodeItems& items) {
     row.push_back(shown_state(n));
     row.push_back(used_of(used.vcpus(), has.vcpus()));
     row.push_back(short_size_used_of(used.memory_bytes(), has.memory_bytes()));
-    row.push_back(short_size_used_of(used.disk_bytes(), has.disk_bytes()));
+    row.push_back(short_size_used_of(used.disk_bytes(), usable_disk_bytes(n)));
     row.push_back(backends_text(n));
     if (labelled) row.push_back(labels_text(n.labels()));
     table.add(std::move(row));

@@ -429,6 +429,20 @@ TEST(text, one_node_is_shown_as_fields_and_several_as_a_table) {
   EXPECT_THAT(text_of(a, "node list"), testing::StartsWith("ID  NAME"));
 }
 
+TEST(text, a_disk_that_cannot_be_written_has_no_free_space) {
+  auto a = good();
+  auto& n = *a.mutable_nodes()->add_nodes();
+  n.mutable_capacity()->set_disk_bytes(8ULL << 30U);
+  n.mutable_allocated()->set_disk_bytes(1ULL << 30U);
+  n.set_condition("ready");
+  EXPECT_THAT(text_of(a, "node list"), testing::HasSubstr(" 1/8G"));
+  for (const char* state : {"disk_full", "read_only"}) {
+    n.set_condition(state);
+    EXPECT_THAT(text_of(a, "node list"), testing::HasSubstr(" 1/1G"));
+    EXPECT_THAT(text_of(a, "node show 1"), testing::HasSubstr("1G/1G used"));
+  }
+}
+
 TEST(text, cluster_status_names_nodes_and_says_whose_certificate_ends) {
   auto a = good();
   auto& s = *a.mutable_status();
