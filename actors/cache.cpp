@@ -6,7 +6,9 @@
 #include <caf/event_based_actor.hpp>
 #include <span>
 
+#include "actors/explanation.hpp"
 #include "actors/frames.hpp"
+#include "actors/status.hpp"
 #include "actors/vital.hpp"
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
@@ -35,11 +37,12 @@ std::string drawn_uuid() {
 class explainer final : public caf::event_based_actor {
  public:
   explainer(caf::actor_config& config, const links& to, complete_answer request,
-            std::shared_ptr<const state::ranking> found)
+            std::shared_ptr<const state::ranking> found, state::eyes see)
       : caf::event_based_actor(config),
         to_(to),
         request_(std::move(request)),
-        found_(std::move(found)) {
+        found_(std::move(found)),
+        see_(std::move(see)) {
     set_exception_handler(must_not_throw("explaining"));
   }
 
@@ -49,6 +52,7 @@ class explainer final : public caf::event_based_actor {
     const auto& vm = *request_.explain;
     if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::seat_of(vm), shown);
     words::put_words(shown, state::names_of(*request_.inventory));
+    explain_as_seen(see_, *request_.inventory, vm, shown);
     // Where it is, if it is anywhere; the candidates tell where it would go now.
     if (request_.explain->node() != 0) shown.set_node(request_.explain->node());
     post(to_.router,
@@ -60,6 +64,7 @@ class explainer final : public caf::event_based_actor {
   const links& to_;
   complete_answer request_;
   std::shared_ptr<const state::ranking> found_;
+  state::eyes see_;
 };
 
 frame_ptr command_frame(const pb::Command& c, const frame_header& header,
@@ -218,7 +223,7 @@ void cache::complete(const complete_answer& request) {
 }
 
 void cache::go_on(const complete_answer& r, const found_ptr& found) {
-  system().spawn<explainer>(to_, r, found);
+  system().spawn<explainer>(to_, r, found, look_around(facts_));
 }
 
 void cache::fill_links(pb::ClusterStatus& status) {

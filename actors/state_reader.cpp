@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "actors/explanation.hpp"
 #include "actors/former_console.hpp"
 #include "actors/frames.hpp"
 #include "actors/port_probe.hpp"
@@ -286,6 +287,8 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
   if (state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
     pb::Answer a;  // asked now and then: nobody keeps it
     machine_.answer(q, a);
+    if (a.has_decision())
+      explain_as_seen(look_around(facts_), *machine_.inventory(), *vm, *a.mutable_decision());
     complete_header(a);
     answer(from, a);
     return;

@@ -185,7 +185,7 @@ class Membership(Case):
         eventually("node 1 leads again", lambda: cluster.leader() is first)
 
     def test_a_witness_votes_and_holds_neither_data_nor_vms(self):
-        cluster = self.cluster(2)
+        cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         payload = "what-a-witness-never-sees"
         cluster.ok("kv", "put", "before", payload)
         witness = cluster.add("--witness")
@@ -211,6 +211,16 @@ class Membership(Case):
 
         # Through it everything can be asked for; of it, nothing.
         self.assertEqual(witness.ok("kv", "get", "after")["value"], payload)
+        self.assertEqual(witness.ok("node", "show", "Beta")["id"], 2)
+        lines = "node show beta\nnode show gamma\n"
+        out = run("ctl", "--connect", witness.address, "--jsonl", stdin=lines)[1]
+        known, unknown = (json.loads(line) for line in out.splitlines())
+        self.assertEqual((known["result"]["id"], unknown["error"]["code"]), (2, "not_found"))
+        cluster.ok("vm", "create", "large", "--stopped", "--memory", "32T", "--command", "true")
+        explained = str(cluster.ok("vm", "explain", "large"))
+        self.assertIn("is a witness: it runs no VMs", explained)
+        self.assertNotIn("node 3", explained, "no fix waits for it")
+        cluster.ok("vm", "set", "a", "--node", "any")
         code, answer = witness.ctl("kv", "get", "after", "--stale")
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
 
