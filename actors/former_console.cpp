@@ -1,13 +1,35 @@
 #include "actors/former_console.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "actors/frames.hpp"
 #include "actors/post.hpp"
 #include "actors/vital.hpp"
+#include "runtime/guard/console.hpp"
 
 namespace blixard::actors {
+
+std::vector<std::string> with_former_lines(std::vector<std::string> own,
+                                           const std::vector<std::string>& former,
+                                           std::size_t wanted) {
+  if (former.empty()) return own;
+  const auto last_start = std::find_if(own.rbegin(), own.rend(), [](const std::string& line) {
+    return line.starts_with(vm::start_note);
+  });
+  auto at = last_start == own.rend() ? own.begin() : std::prev(last_start.base());
+  // There must be room for one line more than that which says whose they are.
+  if (static_cast<std::size_t>(own.end() - at) + 2 > wanted) {
+    if (wanted == usual_log_lines)
+      own.front() = "[blixard] a larger -n shows earlier lines, also those from the node before";
+    return own;
+  }
+  if (at != own.begin()) at = std::next(own.insert(at, "---- the last lines on another node ----"));
+  own.insert(at, former.begin(), former.end());
+  if (own.size() > wanted) own.erase(own.begin(), own.end() - static_cast<std::ptrdiff_t>(wanted));
+  return own;
+}
 
 former_console::former_console(caf::actor_config& config, const links& to, node_id there,
                                pb::VmLogs wanted, hearer then)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <caf/event_based_actor.hpp>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <vector>
@@ -11,6 +12,15 @@
 #include "messages/cluster.pb.h"
 
 namespace blixard::actors {
+
+/// Of `vm logs` without -n.
+inline constexpr std::uint32_t usual_log_lines = 100;
+
+/// The last `wanted` lines of a VM. `former` goes in front of the last start in `own`: the VM may
+/// have been here before it was there. The last line of `former` says whose lines they are.
+[[nodiscard]] std::vector<std::string> with_former_lines(std::vector<std::string> own,
+                                                         const std::vector<std::string>& former,
+                                                         std::size_t wanted);
 
 class former_console final : public caf::event_based_actor {
  public:

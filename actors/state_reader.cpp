@@ -14,6 +14,7 @@
 #include "actors/status.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/base/ipv4.hpp"
+#include "runtime/base/names.hpp"
 #include "runtime/base/unix_time.hpp"
 #include "runtime/net/loop.hpp"
 #include "runtime/state/copy_places.hpp"
@@ -33,7 +34,29 @@ constexpr std::size_t passed_on_bytes = 16 * limits::KiB;
 constexpr std::size_t pieces_at_once = 4;
 
 std::uint32_t lines_of(const pb::VmLogs& wanted) {
-  return wanted.lines() == 0 ? 100 : wanted.lines();
+  return wanted.lines() == 0 ? usual_log_lines : wanted.lines();
+}
+
+/// Of a node that is away, or lists only some of its files, nobody knows better.
+bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
+  if (!state::is_healthy(node) ||
+      static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max)
+    return true;
+  return std::ranges::any_of(node.kept(), [&](const pb::KeptFiles& files) {
+    return files.vm() == vm.name() && tenant_or_default(files.tenant()) == vm.tenant() &&
+           std::ranges::find(node.removals(), files.id()) == node.removals().end();
+  });
+}
+
+/// The state remembers where a VM has been; those nodes say whether they still have something.
+void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
+  if (nodes.level == 0) return;  // nodes do not say
+  const auto has_none = [&](std::uint64_t id) {
+    const auto* node = nodes.find(node_id{id});
+    return node != nullptr && !may_keep_files(*node->facts, vm.spec());
+  };
+  auto& traces = *vm.mutable_traces();
+  traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
 }
 
 }  // namespace
@@ -168,6 +191,7 @@ void state_reader::ask_state(const origin& from, const pb::Query& q, const frame
   pb::Answer a;
   machine_.answer(q, a);
   correct_vm(a, q.stale());
+  if (a.has_vm()) leave_out_deleted_files(*machine_.inventory(), *a.mutable_vm());
   if (a.has_nodes()) state::show_conditions(look_around(facts_), a);
   complete_header(a);
   const auto size = has_state ? a.ByteSizeLong() : 0;

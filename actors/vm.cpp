@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "actors/former_console.hpp"
 #include "actors/frames.hpp"
 #include "actors/vital.hpp"
 #include "messages/cluster.pb.h"
@@ -307,13 +308,8 @@ void vm_manager::logs(const logs_request& r) {
   a.set_node(facts_.self.value());
   auto& lines = *a.mutable_lines();
   auto part = supervisor_.console(vm_id{r.vm}, r.lines, r.after);
-  const auto room = r.lines - std::min<std::size_t>(r.lines, part.lines.size());
-  // Its last line says whose words they are: without others it says nothing.
-  if (const auto n = std::min(room, r.before.size()); n > 1)
-    for (auto line = r.before.end() - static_cast<std::ptrdiff_t>(n); line != r.before.end();
-         ++line)
-      lines.add_lines(*line);
-  for (auto& line : part.lines) lines.add_lines(std::move(line));
+  for (auto& line : with_former_lines(std::move(part.lines), r.before, r.lines))
+    lines.add_lines(std::move(line));
   lines.set_next(std::move(part.next));
   lines.set_skipped(part.skipped);
   lines.set_partial(part.partial);

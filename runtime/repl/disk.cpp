@@ -157,7 +157,7 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
       used = used || !c.set_aside();
     }
     kept = kept || row.kept;
-    const std::string what = row.disk ? "disk" : "folder";
+    const std::string what = row.disk ? "disk" : "work folder";
     const std::string unnamed = with_ids ? "-" : row.id;
     std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
                                    dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
@@ -172,8 +172,10 @@ std::string disks_text(const disk_items& disks, const invocation& inv, std::size
     if (with_ids) cells.insert(cells.begin(), row.id);
     table.add(std::move(cells));
   }
+  const std::string column = with_ids ? "ID" : "DISK";  // that has their ids
   return table.str() +
-         (kept ? "'disk delete ID' deletes what is set aside, and no other copy\n" : "") +
+         (kept ? "'disk delete " + column + "' deletes what is set aside, and no other copy\n"
+               : "") +
          more_text(disks.truncated, disks.next);
 }
 

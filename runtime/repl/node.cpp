@@ -95,7 +95,7 @@ bool has_own_name(const pb::Node& n) { return is_own_node_name(n.id(), n.name())
 /// What it has of VMs that run elsewhere.
 std::string kept_text(const pb::Node& n) {
   if (n.kept().empty()) return {};
-  text_table table({"SET ASIDE", "WHAT", ">SIZE", "VM"});
+  text_table table({"ID", "SET ASIDE", ">SIZE", "VM"});
   for (const auto& k : n.kept())
     table.add({uuid_text(k.id()), k.disk() ? "disk" : "work folder", format_size(k.bytes()),
                shown_name(k.tenant(), k.vm())});

@@ -224,7 +224,8 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
           "up to " + std::to_string(lag) + " s: writes of that time are lost if its node is lost");
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
     f.add("disk", format_size(vm.spec().disk_bytes()));
-  if (!vm.traces().empty()) f.add("set aside", "files on node " + names.of(vm.traces()));
+  if (!vm.traces().empty())
+    f.add("set aside", "on node " + names.of(vm.traces()) + "; see `disk list`");
 }
 
 /// What is still to come, behind what is true: a command answers before a node has acted on it.

@@ -143,9 +143,48 @@ class Vms(Case):
         )
         self.assertEqual(logs(), [f"runs as {before['pid']}", border] + mine)
         self.assertEqual(logs("-n", "1"), mine)
-        former = next(n for n in cluster if n.number == before["node"])
-        former.kill()
-        eventually("without that node there are only the others", lambda: logs() == mine)
+
+        # Back on the first node, whose console has the first run.
+        cluster.ok("vm", "move", "web", "--to", names[before["node"]])
+        back = self.becomes(
+            cluster, "web", lambda v: v["phase"] == "running" and v["node"] == before["node"]
+        )
+        first, last = f"runs as {before['pid']}", f"runs as {back['pid']}"
+        eventually("it prints there again", lambda: logs()[-1:] == [last])
+        border = (
+            f"---- until here on node {names[now['node']]}, "
+            f"from here on node {names[back['node']]} ----"
+        )
+        self.assertEqual(
+            logs(), [first, "---- the last lines on another node ----", *mine, border, last]
+        )
+        cluster.node(now["node"]).kill()
+        eventually("without that node there are only the others", lambda: logs() == [first, last])
+
+        def explains_it():
+            code, answer = cluster.ctl("vm", "explain", "web")
+            return code == 0 and now["node"] not in [c["node"] for c in answer["result"]["candidates"]]
+
+        eventually("a node that does not answer is no candidate", explains_it)
+
+    def test_what_a_moved_vm_has_left_is_pointed_to_until_it_is_deleted(self):
+        cluster = self.cluster(2)
+        cluster.ok("vm", "create", "web", "--command", "sh -c 'seq 150; exec sleep 1000'")
+        before = self.wait(cluster, "web")["node"]
+        cluster.ok("vm", "move", "web")
+        self.becomes(cluster, "web", lambda v: v["phase"] == "running" and v["node"] != before)
+
+        def logs(*flags):
+            return cluster.ok("vm", "logs", "web", *flags)["lines"]
+
+        eventually("it has printed", lambda: logs()[-1:] == ["150"])
+        self.assertEqual(len(logs()), 100)
+        self.assertIn("a larger -n shows earlier lines", logs()[0])
+        self.assertEqual(logs("-n", "400").count("150"), 2)
+        [kept] = eventually("it is set aside", lambda: cluster.ok("node", "show", str(before))["kept"])
+        self.assertEqual(cluster.ok("vm", "show", "web")["traces"], [before])
+        cluster.ok("disk", "delete", kept["id"])
+        self.assertEqual(cluster.ok("vm", "show", "web")["traces"], [])
 
     def test_logs_of_a_vm_on_no_node_are_what_it_printed_last(self):
         cluster = self.cluster(3, each=[["--label", "zone=a"], [], []])

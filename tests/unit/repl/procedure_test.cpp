@@ -387,7 +387,9 @@ TEST_F(procedure_test, disks_are_those_of_vms_of_none_and_what_nodes_have_set_as
   EXPECT_THAT(text, ContainsRegex("\ndata +- +- +- +no VM's\n"));
   EXPECT_THAT(text, ContainsRegex("\nweb +web +1G +1 +in use\n"));
   EXPECT_THAT(text, ContainsRegex("\n6b6b[-0-9a-f]+ +old +3M +2 +disk set aside\n"));
+  EXPECT_THAT(text, HasSubstr("'disk delete DISK'")) << "the column that has the id";
   const auto with_ids = render_text(run("disk list --wide", node), inv);
+  EXPECT_THAT(with_ids, HasSubstr("'disk delete ID'"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6464[-0-9a-f]+ +web +web +1G +1 +in use\n"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6b6b[-0-9a-f]+ +- +old +3M +2 +disk set aside\n"));
   EXPECT_EQ(render_text(r, inv, any_width), with_ids) << "for scripts";
