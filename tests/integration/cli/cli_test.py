@@ -70,6 +70,12 @@ class Ctl(WithNode):
             code, out, err = run(*words, env={"BLIXARD_CONNECT": self.node.address})
             self.assertEqual((code, err), (0, ""), words)
             self.assertTrue(out, words)
+        code, out, err = run("metrics", *self.connect)
+        self.assertEqual((code, err), (0, ""))
+        self.assertIn("blixard_raft_term", out)
+        code, out, err = run("help", "vm", "create")
+        self.assertEqual((code, out, err), run("ctl", "help", "vm", "create"))
+        self.assertIn("--memory", out)
 
     def test_a_mistyped_verb_is_explained_without_ctl_in_front_too(self):
         for words, said in ((["vm", "lsit"], "did you mean vm list?"),
