@@ -70,7 +70,7 @@ class MixedVersions(Case):
             for expected, line in (
                 ("ok", f"vm create {tag} --memory 32M --disk 1M --command 'sleep 600' --stopped"),
                 ("ok", f"vm create {tag}-ends --memory 32M --command true"),
-                ("ok", f"vm create {tag}-dies --memory 32M --command false --backoff 0.05"),
+                ("ok", f"vm create {tag}-dies --memory 32M --command false --backoff 1"),
                 ("ok", f"disk create {tag}-d --size 1M"),
                 ("fail", f"disk create {tag}-d --size 1M"),
                 ("ok", f"disk attach {tag}-d {tag}"),
