@@ -2,6 +2,7 @@
 #include "runtime/cache/caches.hpp"
 
 #include "messages/cluster.pb.h"
+#include "runtime/state/feasibility.hpp"
 
 namespace blixard::cache {
 namespace {
@@ -22,6 +23,7 @@ pb::VmSpec placed_part(const pb::VmSpec& spec) {
   out.set_disk_bytes(spec.disk_bytes());
   out.set_attached_bytes(spec.attached_bytes());
   out.set_backend(spec.backend());
+  if (!state::boots_default_guest(spec)) out.set_image("any");  // what it boots does not matter
   *out.mutable_placement() = spec.placement();
   *out.mutable_ports() = spec.ports();
   return out;

@@ -11,6 +11,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/feasibility.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/scoring.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -122,7 +123,10 @@ class copy_plan {
 
 node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
   const auto spec = needs_of_copy(vm.spec());
-  const request wanted = make_request(in, spec, {});
+  request wanted = make_request(in, spec, {});
+  const bool is_only_a_disk = vm.spec().name().empty();
+  if (in.level >= own_system_level && (is_only_a_disk || !boots_default_guest(vm.spec())))
+    wanted.needs_guest = false;
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
     if (const auto* n = in.find(node_id{copy.node()})) zones.push_back(zone_of(*n->facts));

@@ -19,7 +19,7 @@ namespace {
 
 using copy = pb::Disk::Copy;
 
-/// A VM that has nothing but this disk: what looks for places knows VMs.
+/// A VM that has nothing but this disk, not even a name: what looks for places knows VMs.
 pb::Vm as_vm(const pb::NamedDisk& disk) {
   pb::Vm vm;
   vm.mutable_spec()->set_tenant(tenant_of_disk(disk));

@@ -71,6 +71,23 @@ TEST(placement_cache, is_never_different_from_a_full_scan) {
   }
 }
 
+TEST(placement_cache, knows_that_a_vm_from_an_image_needs_no_default_guest) {
+  fixture f;
+  auto n = fixture::node_of(1);
+  n.set_level(limits::level);
+  n.set_guest_missing("/g");
+  f.register_node(n);
+  pb::Command c;
+  c.mutable_cluster_level()->set_level(limits::level);
+  f.run(c);
+  placement_cache cache;
+  auto spec = fixture::spec_of("a");
+  state::fill_defaults(spec);
+  EXPECT_EQ(decide(cache, f.sm.inventory(), spec, {}, 0).node(), 0U);
+  spec.set_image("debian");
+  EXPECT_EQ(decide(cache, f.sm.inventory(), spec, {}, 0).node(), 1U);
+}
+
 TEST(placement_cache, plans_once_per_shape_and_version) {
   fixture f;
   f.register_node(1);

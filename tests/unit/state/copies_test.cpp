@@ -368,6 +368,23 @@ TEST_F(copies, none_is_made_where_an_older_one_may_be_set_aside) {
   EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{}) << "the list may leave it out";
 }
 
+TEST_F(copies, need_the_default_guest_only_where_their_vm_boots_it) {
+  auto vm = create(1, 1);
+  for (const std::uint64_t id : {2, 3}) {
+    auto n = *f.sm.inventory()->find(node_id{id})->facts;
+    n.set_incarnation(2);
+    n.set_guest_missing("/g");
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+  }
+  const auto has_place = [&] { return static_cast<bool>(node_for_copy(*f.sm.inventory(), vm)); };
+  EXPECT_FALSE(has_place());
+  vm.mutable_spec()->set_image("debian");
+  EXPECT_EQ(has_place(), testing::tested_level() >= 2);
+  vm.mutable_spec()->clear_image();
+  vm.mutable_spec()->clear_name();
+  EXPECT_EQ(has_place(), testing::tested_level() >= 2) << "a disk that no VM has";
+}
+
 TEST(copies_in_doubt, may_be_the_newest_but_for_one_that_a_move_had_only_begun) {
   for (const std::uint32_t wanted : {1, 2}) {
     pb::Vm vm;
