@@ -53,6 +53,8 @@ tl::expected<pb::VmCreate, error> vm_of(const invocation& i, const manifest& m) 
   if (i.has("--tenant")) spec.set_tenant(tenant_of(i));
   spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
   spec.mutable_placement()->clear_node();
+  if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
+    spec.mutable_placement()->clear_strategy();
   spec.clear_attached_bytes();
   if (i.has("--no-publish")) spec.clear_publish();
   if (i.has("--port")) {
@@ -82,8 +84,9 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
 
 // ---------------------------------------------------------------- what it does without
 
-template <class List, class Same, class Name>
-void add_missing(some_names& to, const List& wanted, const List& given, Same&& same, Name&& name) {
+template <class Wanted, class Given, class Same, class Name>
+void add_missing(some_names& to, const Wanted& wanted, const Given& given, Same&& same,
+                 Name&& name) {
   for (const auto& one : wanted)
     if (std::ranges::none_of(given, [&](const auto& other) { return same(one, other); }))
       to.add(name(one));
@@ -104,13 +107,16 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   std::string out;
   if (!lost.empty()) out = "others have its " + lost.text() + " now: it goes without";
   some_names moved;
-  if (!insists)
+  const auto add_moved = [&](const auto& nics) {
     add_missing(
-        moved, wanted.restored().nics(), is.nics(),
+        moved, nics, is.nics(),
         [](const auto& a, const auto& b) {
           return a.address().empty() || a.address() == b.address();
         },
         [](const auto& nic) { return "address " + nic.address(); });
+  };
+  if (!insists) add_moved(wanted.restored().nics());
+  if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());  // an older backup
   if (!moved.empty())
     out += std::string{out.empty() ? "" : "; "} + "others have its " + moved.text() +
            " now: it gets another";
@@ -127,6 +133,13 @@ void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
     if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
       note += (note.empty() ? "" : "; ") + std::string{"there is another disk "} + wanted +
               ": its own is called " + is.disks(i).name();
+}
+
+/// The number may be that of another node in this cluster, or of none.
+void add_unpinned(std::string& note, const pb::VmSpec& had) {
+  if (had.placement().node() == 0) return;
+  note += (note.empty() ? "" : "; ") + std::string{"it was pinned to node "} +
+          std::to_string(had.placement().node()) + ": now it may run on any node";
 }
 
 // ---------------------------------------------------------------- the procedure
@@ -243,9 +256,11 @@ class backup_restore final : public procedure {
     pb::Query q;
     q.set_image_show(image_.name());
     auto next = ask_cluster(q);
-    if (!got.ok()) return next;
-    next.note = left_out(create_, got.answer->vm());
-    add_renamed(next.note, image_, got.answer->vm());
+    if (got.ok()) {
+      next.note = left_out(create_, got.answer->vm());
+      add_renamed(next.note, image_, got.answer->vm());
+    }
+    add_unpinned(next.note, manifest_.spec);
     return next;
   }
 

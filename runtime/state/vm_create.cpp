@@ -86,7 +86,9 @@ void returning_vm::leave_to_others(pb::VmSpec& spec) const {
   if (spec.nics().empty()) spec.add_nics();
   for (auto& nic : *spec.mutable_nics()) {
     const auto* had = nic_on(nic.network());
-    nic.set_address(had != nullptr && is_free(nic.network(), had->address()) ? had->address() : "");
+    // Backups of earlier releases know only the addresses that were asked for.
+    const std::string was = had != nullptr ? had->address() : nic.address();
+    nic.set_address(is_free(nic.network(), was) ? was : "");
   }
 }
 

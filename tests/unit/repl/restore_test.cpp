@@ -171,6 +171,22 @@ TEST_F(restore_test, sends_each_disk_with_the_hash_that_it_had) {
   EXPECT_EQ(note, "") << "it goes without nothing";
 }
 
+TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
+  auto m = back_up();
+  m.had.Clear();  // as earlier releases wrote it
+  m.spec.add_nics()->set_address("10.77.0.50");
+  m.spec.mutable_placement()->set_strategy(pb::STRATEGY_MANUAL);
+  m.spec.mutable_placement()->set_node(2);
+  std::ofstream(manifest_of(file)) << text_of(m);
+  ASSERT_TRUE(run({}).ok());
+  EXPECT_EQ(note,
+            "others have its address 10.77.0.50 now: it gets another; "
+            "it was pinned to node 2: now it may run on any node");
+  pb::Command c;
+  ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
+  EXPECT_EQ(c.vm_create().spec().placement().ByteSizeLong(), 0U);
+}
+
 TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   const auto first = back_up(1);
   const auto data = content(first.files[1].path);

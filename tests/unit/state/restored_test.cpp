@@ -134,6 +134,17 @@ TEST_F(restored_vm, beside_the_living_one_does_without_what_that_has) {
   EXPECT_EQ(copy.vm().disks(1).name(), "data-web2") << "web has data";
 }
 
+TEST_F(restored_vm, of_an_earlier_release_keeps_the_address_that_was_asked_for) {
+  pb::Command c;
+  *c.mutable_vm_create() = create("web", {});
+  c.mutable_vm_create()->mutable_spec()->add_nics()->set_address("10.77.0.50");
+  EXPECT_EQ(f.run(c).vm().nics(0).address(), "10.77.0.50");
+  c.mutable_vm_create()->mutable_spec()->set_name("web2");
+  const auto beside = f.run(c);
+  ASSERT_EQ(code_of(beside), errc::ok) << beside.message();
+  EXPECT_NE(beside.vm().nics(0).address(), "10.77.0.50");
+}
+
 TEST_F(restored_vm, is_refused_what_somebody_insists_on) {
   const auto living = restore("web", {}).vm();
   auto had = had_by(living);
