@@ -210,4 +210,14 @@ const noun& image_noun() {
   return all;
 }
 
+std::optional<snapshot_name> snapshot_meant(const invocation& i, std::string_view text) {
+  const auto slash = text.find('/');
+  const bool names_tenant = slash != std::string_view::npos;
+  const auto rest = names_tenant ? text.substr(slash + 1) : text;
+  auto out = snapshot_name::parse(rest);
+  if (!out || rest.find('/') != std::string_view::npos) return std::nullopt;
+  out->tenant = names_tenant ? std::string{text.substr(0, slash)} : tenant_of(i);
+  return is_dns_label(out->tenant) ? out : std::nullopt;
+}
+
 }  // namespace blixard::repl

@@ -3,10 +3,13 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <tl/expected.hpp>
 
 #include "messages/cluster.pb.h"
+#include "runtime/base/names.hpp"
 #include "runtime/repl/noun.hpp"
 #include "runtime/repl/procedure.hpp"
 
@@ -16,6 +19,11 @@ namespace blixard::repl {
 [[nodiscard]] tl::expected<pb::ImageImport, error> image_to_add(const invocation& i);
 
 [[nodiscard]] json image_json(const pb::Image& image);
+
+/// VM@NAME is a snapshot of the command's tenant, TENANT/VM@NAME one of that tenant. Nothing: the
+/// text is neither.
+[[nodiscard]] std::optional<snapshot_name> snapshot_meant(const invocation& i,
+                                                          std::string_view text);
 
 [[nodiscard]] std::unique_ptr<procedure> make_image_add(const procedure_plan& plan);
 

@@ -24,8 +24,10 @@ constexpr std::array name_arg{
 constexpr std::array tenant_flags{tenant};
 constexpr std::array list_flags{limit, after, stale};
 
-checked check_name(std::string_view name) {
-  if (is_dns_label(name) || snapshot_name::parse(name)) return {};
+/// As the cluster knows it.
+tl::expected<std::string, error> whole_name(const invocation& i, std::string_view name) {
+  if (is_dns_label(name)) return std::string{name};
+  if (const auto with_vm = snapshot_meant(i, name)) return with_vm->text();
   return refuse(build::quoted(name) + " is not a name", label_hint(name));
 }
 
@@ -39,15 +41,17 @@ struct wanted_snapshot {
 /// "VM SNAPSHOT", or "VM@SNAPSHOT", of which each VM may have one of that name.
 tl::expected<wanted_snapshot, error> wanted_by(const invocation& i) {
   if (i.args.size() > 1) {
-    if (auto ok = check_vm(i).and_then([&] { return check_name(i.arg(1)); }); !ok)
-      return tl::unexpected(ok.error());
-    return wanted_snapshot{tenant_of(i), i.args[0], i.args[1]};
+    const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
+    if (!name) return tl::unexpected(name.error());
+    return wanted_snapshot{tenant_of(i), i.args[0], *name};
   }
-  auto whole = snapshot_name::parse(i.arg(0));
+  const auto whole = snapshot_meant(i, i.arg(0));
   if (!whole)
     return refuse(build::quoted(i.arg(0)) + " names no snapshot of a VM",
                   "say of which VM, such as web@before-update");
-  if (i.has("--tenant")) whole->tenant = tenant_of(i);
+  if (i.has("--tenant") && whole->tenant != tenant_of(i))
+    return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
+                  "leave out --tenant, or the tenant in the name");
   return wanted_snapshot{whole->tenant, whole->vm, whole->text()};
 }
 
@@ -124,9 +128,10 @@ result restore(const invocation& i, const request_context& c) {
 }
 
 result remove(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i.arg(0)); !ok) return tl::unexpected(ok.error());
+  const auto name = whole_name(i, i.arg(0));
+  if (!name) return tl::unexpected(name.error());
   pb::Command command;
-  command.set_image_delete(i.args[0]);
+  command.set_image_delete(*name);
   return propose(frame_kind::command, command, c);
 }
 
@@ -171,8 +176,9 @@ const noun& snapshot_noun() {
                    {"snapshot", "restore", vm_and_name, tenant_flags,
                     "replace the disks of a stopped VM by those of a snapshot",
                     "snapshot restore web@before-update", action::request, restore},
-                   {"snapshot", "delete", name_arg, no_flags, "delete a snapshot that no VM uses",
-                    "snapshot delete web@before-update", action::request, remove}},
+                   {"snapshot", "delete", name_arg, tenant_flags,
+                    "delete a snapshot that no VM uses", "snapshot delete web@before-update",
+                    action::request, remove}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return text_of(r.answer->images(), inv.names());

@@ -8,6 +8,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/flags.hpp"
+#include "runtime/repl/image.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_network.hpp"
 
@@ -330,12 +331,13 @@ checked add_image_files(const invocation& i, pb::QemuImage& image) {
 /// What its disk begins as.
 checked fill_disk(const invocation& i, pb::VmSpec& spec) {
   if (const auto v = i.value("--image")) {
-    if (!is_dns_label(*v) && !snapshot_name::parse(*v))
+    const auto snapshot = snapshot_meant(i, *v);
+    if (!is_dns_label(*v) && !snapshot)
       return refuse("--image: " + build::quoted(*v) + " is not the name of an image",
                     "`image list` has them; a file on the node is --disk-image");
     if (i.has("--disk-image"))
       return refuse("--image and --disk-image are two beginnings for one disk", "give one of them");
-    spec.set_image(*v);
+    spec.set_image(snapshot ? snapshot->text() : *v);
   }
   if (i.has("--backing-image") && !i.has("--disk-image"))
     return refuse("--backing-image needs --disk-image", "it is what the disk image is based on");

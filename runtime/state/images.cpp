@@ -310,6 +310,8 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(answer, tenant, request.vm());
   const auto* image = table().find(request.image());
+  if (image == nullptr && level() >= named_with_vm_level)
+    image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown(request.image(), answer);
   if (!may_restore(*vm, *image, answer)) return;
   pb::Vm next = *vm;

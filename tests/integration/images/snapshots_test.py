@@ -130,9 +130,9 @@ class Snapshots(Case):
         cluster.ok("disk", "attach", "data", "web")
         cluster.ok("vm", "start", "web")
         self.counts(cluster, "web", max(self.said(cluster, "web"), default=0) + 2)
-        taken = cluster.ok("snapshot", "create", "web", "both")
+        taken = cluster.ok("snapshot", "create", "web@both")
         self.assertEqual([f["disk"] for f in taken["files"]], ["", "data"])
-        cluster.ok("vm", "create", "clone", "--image", "both", *SMALL)
+        cluster.ok("vm", "create", "clone", "--image", "web@both", *SMALL)
 
         def content(disk):
             held = cluster.ok("disk", "show", disk)["id"]

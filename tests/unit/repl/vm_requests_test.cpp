@@ -138,6 +138,19 @@ TEST_F(vm_requests, a_file_of_one_vm_is_not_another_ones_disk) {
               HasSubstr("web1 runs in QEMU"));
 }
 
+TEST_F(vm_requests, a_snapshot_that_is_named_with_its_vm_is_of_the_commands_tenant) {
+  ASSERT_TRUE(run("vm create x --image db@before --tenant acme").ok());
+  EXPECT_EQ(created().image(), "acme/db@before");
+  ASSERT_TRUE(run("vm create x --image default/db@before --tenant acme").ok());
+  EXPECT_EQ(created().image(), "db@before");
+  ASSERT_TRUE(run("snapshot restore db db@before --tenant acme").ok());
+  EXPECT_EQ(commands.back().snapshot_restore().image(), "acme/db@before");
+  ASSERT_TRUE(run("snapshot delete db@before --tenant acme").ok());
+  EXPECT_EQ(commands.back().image_delete(), "acme/db@before");
+  EXPECT_EQ(run("snapshot restore acme/db@before --tenant other").failure.code,
+            errc::invalid_argument);
+}
+
 TEST_F(vm_requests, a_vm_that_is_there_as_it_is_asked_for_is_no_error) {
   EXPECT_EQ(run("vm create web1").failure.code, errc::already_exists);
   EXPECT_TRUE(run("vm create web1 --if-missing").ok());

@@ -97,6 +97,8 @@ TEST_F(images, taken_of_a_vm_may_be_named_with_it_and_with_no_other) {
   };
   EXPECT_EQ(add_of("web@before", "web", 'x'),
             testing::tested_level() >= named_with_vm_level ? errc::ok : errc::invalid_argument);
+  EXPECT_EQ(code_of(restore("web", "before")),
+            testing::tested_level() >= named_with_vm_level ? errc::ok : errc::not_found);
   EXPECT_EQ(add_of("db@before", "web", 'y'), errc::invalid_argument) << "that is of db";
   EXPECT_EQ(add_of("web@before", "", 'z'), errc::invalid_argument) << "no snapshot at all";
   EXPECT_EQ(add_of("acme/web@before", "web", 'z'), errc::invalid_argument) << "another tenant's";
