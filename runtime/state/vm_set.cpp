@@ -42,8 +42,10 @@ bool is_up(const pb::Vm& vm) noexcept {
   return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;
 }
 
-/// Nothing of it runs, nor will before somebody says so.
+/// Nothing of it runs, and its guest goes on only by a start. One that a node has left behind may
+/// stand still there, and go on with what it had.
 bool is_at_rest(const pb::Vm& vm) noexcept {
+  if (vm.has_left_behind() && vm.left_behind().generation() == vm.generation()) return false;
   return vm.node() == 0 || (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED);
 }
 
@@ -209,7 +211,8 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
   const auto& in = vms_and_nodes.inventory();
   const bool is_placed_anew =
       level() >= set_all_level && !same_bytes(old.spec().placement(), next.spec().placement());
-  if (is_placed_anew && is_at_rest(old) && !can_start(next, answer)) return false;
+  if (is_placed_anew && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
+    return false;
   const auto* node = in.find(node_id{old.node()});
   if (node == nullptr) return true;  // it is placed when it starts
   const auto lack = lacks(*node, old, next.spec());

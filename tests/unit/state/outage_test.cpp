@@ -74,6 +74,22 @@ TEST_F(outage, a_vm_that_has_run_since_before_an_update_is_given_back_too) {
   EXPECT_EQ(f.vm("web").placed_index(), placed);
 }
 
+TEST_F(outage, a_vm_that_is_changed_meanwhile_goes_on_with_what_it_had) {
+  run("web");
+  const auto address = f.vm("web").nics(0).address();
+  f.node_down(1);
+  pb::Command c;
+  c.mutable_vm_set()->set_name("web");
+  c.mutable_vm_set()->mutable_spec()->add_nics()->set_address("10.77.0.50");
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  ASSERT_EQ(code_of(come(1, 2)), errc::ok);
+  const auto vm = f.vm("web");
+  EXPECT_EQ(vm.node(), 1U);
+  EXPECT_EQ(vm.nics(0).address(), address);
+  ASSERT_EQ(vm.next().nics_size(), 1);
+  EXPECT_EQ(vm.next().nics(0).address(), "10.77.0.50");
+}
+
 TEST_F(outage, whichever_entry_comes_first_wins) {
   run("web");
   const auto placed = f.vm("web").placed_index();
