@@ -390,15 +390,16 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
 bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image, pb::Answer& answer) {
   if (w.level() < own_system_level || image.passing())
     return true;  // that of a backup does as it did
-  spec.clear_boots_own_disk();
-  if (spec.image().empty() || !spec.qemu().kernel().empty()) return true;
+  // A kernel or a file of the user's is a system of its own, too.
+  spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
+  if (spec.image().empty() || spec.boots_own_disk()) return true;
   if (image.has_source()) {
     const auto& source = image.source();
     const bool has_append = !spec.qemu().append().empty();
     if (!source.kernel().empty()) spec.mutable_qemu()->set_kernel(source.kernel());
     if (!source.initrd().empty()) spec.mutable_qemu()->set_initrd(source.initrd());
     if (!source.append().empty() && !has_append) spec.mutable_qemu()->set_append(source.append());
-    spec.set_boots_own_disk(source.kernel().empty() && image.firmware() == pb::FIRMWARE_BIOS);
+    spec.set_boots_own_disk(!source.kernel().empty() || image.firmware() == pb::FIRMWARE_BIOS);
     return true;
   }
   if (image.firmware() == pb::FIRMWARE_UEFI) {

@@ -100,22 +100,23 @@ std::string user_data(const pb::FirstBoot& wanted) {
   return "#cloud-config\n" + text_of(config);
 }
 
-json link_of(const pb::Nic& nic) {
-  return {{"match", {{"macaddress", hex_of(nic.mac(), ":")}}}, {"dhcp4", true}};
+json link_of(const pb::Nic& nic, bool is_first) {
+  json link{{"match", {{"macaddress", hex_of(nic.mac(), ":")}}}, {"dhcp4", true}};
+  // Many images take no search domain from DHCP.
+  if (!nic.address().empty())
+    link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};
+  // Where all links are, systemd waits two minutes for one that is not.
+  if (!is_first) link["optional"] = true;
+  return link;
 }
 
-/// Many images take no search domain from DHCP. Links have names, since not every tool that
-/// cloud-init writes for finds them by their addresses.
+/// Links have names, since not every tool that cloud-init writes for finds them by their addresses.
 json named_links(const pb::Vm& vm) {
   json links = json::object();
   for (const auto& nic : vm.nics()) {
     const auto name = "eth" + std::to_string(links.size());
-    auto link = link_of(nic);
+    auto link = link_of(nic, links.empty());
     link["set-name"] = name;
-    if (!nic.address().empty())
-      link["nameservers"] = {{"search", json::array({std::string{vm_domain}})}};
-    // Where all links are, systemd waits two minutes for one that is not.
-    if (!links.empty()) link["optional"] = true;
     links[name] = std::move(link);
   }
   return links;
@@ -126,14 +127,13 @@ json named_links(const pb::Vm& vm) {
 json unnamed_links(const pb::Vm& vm) {
   json links = json::object();
   for (const auto& nic : vm.nics()) {
-    auto link = link_of(nic);
-    link["optional"] = true;
+    auto link = link_of(nic, links.empty());
     links["net" + std::to_string(links.size())] = std::move(link);
   }
   return links;
 }
 
-/// Such a VM was made by this release, or a later one.
+/// Such a VM was made by this release, or a later one, with a system of its own.
 bool has_named_links(const pb::Vm& vm) {
   const bool is_on_lan = vm.nics_size() == 1 && vm.nics(0).address().empty();  // which says it all
   return vm.spec().boots_own_disk() && !vm.nics().empty() && !is_on_lan;

@@ -137,7 +137,7 @@ TEST_F(images, that_need_uefi_are_refused_and_no_other_system_boots_instead) {
   with_kernel.set_image("windows");
   with_kernel.mutable_qemu()->set_kernel("/boot/vmlinuz");
   EXPECT_EQ(code_of(f.create(with_kernel)), errc::ok);
-  EXPECT_FALSE(f.vm("own").spec().boots_own_disk());
+  EXPECT_TRUE(f.vm("own").spec().boots_own_disk()) << "never the default guest";
   ASSERT_EQ(code_of(create("debian")), errc::ok) << "nobody has looked: its node does";
   EXPECT_TRUE(f.vm("web").spec().boots_own_disk());
 }
@@ -162,7 +162,7 @@ TEST_F(images, of_a_vm_that_boots_a_kernel_make_clones_that_boot_it) {
   const auto clone = create("before").vm().spec();
   EXPECT_EQ(clone.qemu().kernel(), "/boot/vmlinuz");
   EXPECT_EQ(clone.qemu().append(), "root=/dev/vda");
-  EXPECT_FALSE(clone.boots_own_disk());
+  EXPECT_TRUE(clone.boots_own_disk());
 }
 
 TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {

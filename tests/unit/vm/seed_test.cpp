@@ -61,7 +61,8 @@ TEST(seed, a_guest_of_an_earlier_release_keeps_the_names_of_its_links) {
   vm.mutable_spec()->clear_boots_own_disk();
   const auto seed = make_seed(vm, "id", true);
   EXPECT_THAT(seed, HasSubstr("\"net1\""));
-  EXPECT_EQ(count(seed, "optional"), 2U);
+  EXPECT_EQ(count(seed, "optional"), 1U);
+  EXPECT_THAT(seed, HasSubstr("\"vm.internal\""));
   EXPECT_THAT(seed, Not(HasSubstr("set-name")));
   EXPECT_THAT(seed, Not(HasSubstr("boot-new-instance")));
 }
