@@ -169,6 +169,11 @@ tl::unexpected<error> needs_uefi() {
                                    "use an image that a BIOS starts, too, or give it a --kernel"));
 }
 
+tl::unexpected<error> boots_nothing() {
+  return tl::unexpected(make_error(errc::unsupported, "its disk has no boot code",
+                                   "restore a snapshot or a backup, or give it a --kernel"));
+}
+
 /// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
 tl::expected<void, error> add_seed(qemu_request& r, const pb::Vm& vm,
                                    const launch_context& context) {
@@ -222,6 +227,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
     // Another system in its place is nothing that anybody has asked for.
     if (spec.boots_own_disk() && firmware_of(head) == pb::FIRMWARE_UEFI) return needs_uefi();
     r.boots_from_disk = has_boot_code(head);
+    if (spec.boots_own_disk() && !r.boots_from_disk) return boots_nothing();
   }
   if (auto chosen = choose_kernel(plan, r, context); !chosen) return chosen;
   if (auto there = check_qemu_files(r); !there)

@@ -2,7 +2,9 @@
 #include "runtime/vm/launch.hpp"
 
 #include <algorithm>
+#include <fstream>
 
+#include "runtime/vm/host.hpp"
 #include "tests/unit/vm/support.hpp"
 
 namespace blixard::vm {
@@ -57,6 +59,22 @@ TEST(launch, the_backend_follows_the_spec_then_what_the_node_offers) {
   vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);
   EXPECT_EQ(backend_of(vm, both), backend_kind::process);
   ::unsetenv("BLIXARD_GUEST_DIR");
+}
+
+TEST(launch, no_other_system_boots_where_a_disk_has_lost_its_boot_code) {
+  if (detect_qemu().binary.empty()) GTEST_SKIP() << "there is no QEMU";
+  const temp_dir dir;
+  std::ofstream(dir / "data") << std::string(4096, '\0');
+  auto qemu = context(dir);
+  qemu.backends = {backend_kind::qemu};
+  qemu.scratch_disk = [&](std::uint64_t) { return dir / "data"; };
+  pb::Vm vm;
+  vm.mutable_spec()->set_image("debian");
+  vm.mutable_spec()->set_disk_bytes(4096);
+  vm.mutable_spec()->set_boots_own_disk(true);
+  const auto plan = make_plan(vm, qemu);
+  ASSERT_FALSE(plan);
+  EXPECT_EQ(plan.error().message, "its disk has no boot code");
 }
 
 TEST(launch, a_process_plan_has_its_command_a_clean_environment_and_its_limits) {
