@@ -170,10 +170,12 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (!spec.image().empty()) begin_as(w, vm, image);
   if (!returns) return true;
   former.take_hardware_addresses(vm);
-  if (former.is_same_machine())
+  if (former.is_same_machine()) {
     vm.set_uuid(create.restored().uuid());
-  else if (spec.has_first_boot())  // a new machine to its guest, which would do it all again
+    vm.set_booted(true);
+  } else if (spec.has_first_boot()) {  // a new machine to its guest, which would do it all again
     spec.mutable_first_boot()->clear_user_data();
+  }
   return true;
 }
 

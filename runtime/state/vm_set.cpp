@@ -256,9 +256,10 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
     return false;
   }
   if (level() < set_all_level || request.first_boot().empty()) return true;
-  const bool was_used =
-      std::ranges::any_of(old.disks(), [](const pb::Disk& d) { return !d.format().empty(); });
-  if (was_used || (old.booted() && !old.disks().empty()))
+  const bool was_used = std::ranges::any_of(
+      old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
+  // To a guest that has had no seed, the one that appears is its first boot.
+  if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
     return no("has had its first boot: what is for that is not read again",
               "change it in the guest: `vm console " + old.spec().name() + "`");
   if (!is_at_rest(old))

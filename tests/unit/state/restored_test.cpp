@@ -109,6 +109,7 @@ TEST_F(restored_vm, that_was_lost_is_the_same_machine_at_the_same_address) {
   const auto again = restore("web", had_by(before));
   ASSERT_EQ(code_of(again), errc::ok) << again.message();
   EXPECT_EQ(again.vm().uuid(), before.uuid());
+  EXPECT_TRUE(again.vm().booted()) << "its guest reads nothing of a first boot again";
   EXPECT_EQ(again.vm().nics(0).address(), before.nics(0).address());
   EXPECT_EQ(again.vm().nics(0).mac(), before.nics(0).mac());
   EXPECT_EQ(again.vm().spec().publish_size(), 1);

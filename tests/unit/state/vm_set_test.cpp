@@ -493,6 +493,41 @@ TEST_F(vm_with_disk_is_set, the_first_boot_is_prepared_before_it_and_not_behind_
   EXPECT_THAT(refused.message(), HasSubstr("has had its first boot"));
 }
 
+TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
+  auto spec = fixture::spec_of("old");
+  spec.set_disk_bytes(GiB);
+  ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
+  f.observe("old", pb::PHASE_RUNNING);
+  f.act("old", pb::VM_STOP);
+  f.observe("old", pb::PHASE_STOPPED);
+  const auto name_it = [](auto& s) {
+    s.mutable_spec()->mutable_first_boot()->set_hostname("beta");
+    s.add_first_boot(pb::FirstBoot::kHostnameFieldNumber);
+  };
+  EXPECT_EQ(code_of(set_one([&](auto& s) {
+              s.set_name("old");
+              name_it(s);
+            })),
+            errc::ok);
+  // Its disk goes to a VM that has never started.
+  pb::Command c;
+  c.mutable_vm_action()->set_name("old");
+  c.mutable_vm_action()->set_action(pb::VM_DELETE);
+  c.mutable_vm_action()->set_keep_disks(true);
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  auto gone = f.one_of("old", pb::PHASE_STOPPED);
+  gone.set_gone(true);
+  f.report(1, gone);
+  f.act("one", pb::VM_STOP);
+  f.observe("one", pb::PHASE_STOPPED);
+  c.mutable_disk_attach()->set_name("old");
+  c.mutable_disk_attach()->set_vm("one");
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  ASSERT_EQ(one().disks_size(), 2);
+  ASSERT_NE(one().disks(1).format(), "");
+  EXPECT_EQ(code_of(set_one(name_it)), errc::ok);
+}
+
 TEST_F(vm_with_disk_is_set, a_stopped_vm_is_not_wanted_where_its_disk_is_not) {
   f.observe("one", pb::PHASE_RUNNING);
   const auto pin_to_2 = [](auto& s) {
