@@ -45,17 +45,6 @@ bool same_networks(const vm_spec& asked, const vm_spec& there) {
          std::all_of(asked.nics().begin(), asked.nics().end(), is_there);
 }
 
-bool same_restart(const pb::RestartPolicy& asked, const pb::RestartPolicy& there) {
-  return is_so(asked.when(), there.when()) &&
-         (!asked.has_max_restarts() || asked.max_restarts() == there.max_restarts()) &&
-         is_so(asked.backoff_seconds(), there.backoff_seconds());
-}
-
-bool same_first_boot(const pb::FirstBoot& asked, const pb::FirstBoot& there) {
-  return is_so(asked.user(), there.user()) && is_so(asked.password_hash(), there.password_hash()) &&
-         is_so(asked.ssh_password(), there.ssh_password());
-}
-
 struct row {
   std::string_view flag;
   bool (*is_same)(const vm_spec& asked, const vm_spec& there);
@@ -130,7 +119,18 @@ constexpr std::array rows{
           return is_so(a.not_preemptible(), t.not_preemptible());
         }},
     row{"--restart",
-        [](const vm_spec& a, const vm_spec& t) { return same_restart(a.restart(), t.restart()); }},
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.restart().when(), t.restart().when());
+        }},
+    row{"--restarts",
+        [](const vm_spec& a, const vm_spec& t) {
+          return !a.restart().has_max_restarts() ||
+                 a.restart().max_restarts() == t.restart().max_restarts();
+        }},
+    row{"--backoff",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.restart().backoff_seconds(), t.restart().backoff_seconds());
+        }},
     row{"--stop-timeout",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.stop_timeout_seconds(), t.stop_timeout_seconds());
@@ -143,8 +143,18 @@ constexpr std::array rows{
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.first_boot().hostname(), t.first_boot().hostname());
         }},
-    row{"--user", [](const vm_spec& a,
-                     const vm_spec& t) { return same_first_boot(a.first_boot(), t.first_boot()); }},
+    row{"--user",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.first_boot().user(), t.first_boot().user());
+        }},
+    row{"--password-hash",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.first_boot().password_hash(), t.first_boot().password_hash());
+        }},
+    row{"--ssh-password",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.first_boot().ssh_password(), t.first_boot().ssh_password());
+        }},
     row{"--ssh-key",
         [](const vm_spec& a, const vm_spec& t) {
           const auto& has = t.first_boot().ssh_keys();

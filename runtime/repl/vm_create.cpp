@@ -2,14 +2,16 @@
 // one that is there is what a script asks for again is looked at behind a refusal.
 //
 //   --like VM      vm show VM ─► what it was asked for, and the flags ─► vm create
-//   --if-missing   vm create ─► "exists" ─► vm show NAME ─► is all of this so?
+//   --if-missing   vm create ─► refused ─► vm show NAME ─► is all of this so?
 #include <algorithm>
+#include <array>
 #include <optional>
 #include <utility>
 
 #include "messages/vm_next.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/repl/first_boot.hpp"
+#include "runtime/repl/node_job.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/same_vm.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -57,6 +59,15 @@ result create(const pb::VmSpec& spec, const request_context& c) {
   return propose(frame_kind::planned, command, c);
 }
 
+/// In `vm set` the first of these needs the second beside it, or takes back what that has said.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 6> go_together{
+    {{"--kernel", "--initrd"},
+     {"--initrd", "--kernel"},
+     {"--ssh-password", "--password-hash"},
+     {"--anti-affinity", "--max-per-node"},
+     {"--anti-affinity", "--soft"},
+     {"--network", "--ip"}}};
+
 class vm_creation final : public procedure {
  public:
   explicit vm_creation(const procedure_plan& plan)
@@ -77,7 +88,8 @@ class vm_creation final : public procedure {
       case work::look_at_other:
         return got.ok() ? ask_for_the_same(got.answer->vm(), now) : finish_with(std::move(got));
       case work::create:
-        if (got.failure.code != errc::already_exists || !inv_.has("--if-missing"))
+        // Whatever keeps it from being made now, it may have been made before.
+        if (got.ok() || is_passing(got) || !inv_.has("--if-missing"))
           return finish_with(std::move(got));
         refused_ = std::move(got);
         doing_ = work::look_at_it;
@@ -134,6 +146,7 @@ class vm_creation final : public procedure {
     if (others.empty()) return got;
     std::string names;
     for (const auto flag : others) names += (names.empty() ? "" : ", ") + std::string{flag};
+    refused_.failure.code = errc::already_exists;
     refused_.failure.message =
         "VM " + shown_name(vm.spec()) + " exists, and is another one by " + names;
     refused_.failure.hint = way_to(vm.spec(), others);
@@ -142,7 +155,12 @@ class vm_creation final : public procedure {
 
   /// The command that makes it so, where that can be.
   [[nodiscard]] std::string way_to(const pb::VmSpec& vm,
-                                   const std::vector<std::string_view>& flags) const {
+                                   std::vector<std::string_view> flags) const {
+    const auto is_named = [&](std::string_view flag) {
+      return std::ranges::find(flags, flag) != flags.end();
+    };
+    for (const auto& [one, other] : go_together)
+      if (is_named(one) && !is_named(other) && inv_.has(other)) flags.push_back(other);
     std::string command = command_about("vm set", vm.tenant(), vm.name());
     for (const auto flag : flags) {
       const bool can_be_set =

@@ -66,6 +66,8 @@ struct vm_requests : ::testing::Test {
     auto& c = commands.emplace_back();
     EXPECT_TRUE(c.ParseFromArray(r.body.data(), size));
     ids.push_back({c.client(), c.seq()});
+    if (c.has_vm_create() && c.vm_create().spec().image() == "gone")
+      return refuse(errc::not_found, "there is no image 'gone'");
     if (c.has_vm_create() && c.vm_create().spec().name() == "web1")
       return refuse(errc::already_exists, "VM 'web1' exists");
     if (c.has_vm_create()) *a.mutable_vm()->mutable_spec() = c.vm_create().spec();
@@ -161,6 +163,10 @@ TEST_F(vm_requests, a_vm_that_is_there_as_it_is_asked_for_is_no_error) {
   EXPECT_EQ(same.answer->vm().phase(), pb::PHASE_RUNNING);
   EXPECT_TRUE(run("vm create web2 --if-missing").ok()) << "it is made";
   EXPECT_EQ(created().name(), "web2");
+  web1.mutable_spec()->set_image("gone");
+  EXPECT_TRUE(run("vm create web1 --if-missing --image gone").ok()) << "it was made before";
+  EXPECT_EQ(run("vm create web2 --if-missing --image gone").failure.message,
+            "there is no image 'gone'");
 }
 
 TEST_F(vm_requests, one_that_is_another_one_is_named_by_what_differs) {
@@ -168,6 +174,12 @@ TEST_F(vm_requests, one_that_is_another_one_is_named_by_what_differs) {
   EXPECT_EQ(r.failure.code, errc::already_exists);
   EXPECT_EQ(r.failure.message, "VM web1 exists, and is another one by --memory, --label");
   EXPECT_EQ(r.failure.hint, "`vm set web1 --memory 2G --label tier=db` makes it so");
+  web1.mutable_spec()->mutable_first_boot()->set_user("me");
+  EXPECT_THAT(run("vm create web1 --if-missing --user me --password-hash $6$x$y").failure.hint,
+              HasSubstr("`vm set web1 --password-hash "));
+  web1.mutable_spec()->mutable_qemu()->set_kernel("/k");
+  EXPECT_EQ(run("vm create web1 --if-missing --kernel /k --initrd /i --backoff 9").failure.hint,
+            "`vm set web1 --initrd /i --backoff 9 --kernel /k` makes it so");
   r = run("vm create web1 --if-missing --image ubuntu");
   EXPECT_THAT(r.failure.message, HasSubstr("another one by --image"));
   EXPECT_EQ(r.failure.hint, "choose another name; `vm show web1` says what that one is");
