@@ -1,7 +1,7 @@
 // `vm create`: mostly one request. What another VM was asked for is looked up first, and whether
 // one that is there is what a script asks for again is looked at behind a refusal.
 //
-//   --like VM      vm show VM ─► what it was asked for, and the flags ─► vm create
+//   --like VM      vm show VM ─► what it was asked for, and the flags ─► image show ─► vm create
 //   --if-missing   vm create ─► refused ─► vm show NAME ─► is all of this so?
 #include <algorithm>
 #include <array>
@@ -23,6 +23,13 @@ namespace {
 
 using namespace build;
 
+/// What `backup restore` calls the disks of a backup: "backup-" and 16 digits.
+bool is_of_backup(std::string_view image) {
+  constexpr std::string_view begin = "backup-";
+  return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
+         image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
+}
+
 /// What a VM was asked for, but for what one VM alone can have: names, addresses, ports of hosts,
 /// what is on its disks.
 pb::VmSpec template_of(pb::Vm vm) {
@@ -30,6 +37,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   pb::VmSpec out = vm.spec();
   out.clear_attached_bytes();
   out.clear_boots_own_disk();
+  if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_publish();
   for (auto& nic : *out.mutable_nics()) nic.clear_address();
@@ -87,7 +95,12 @@ class vm_creation final : public procedure {
     switch (doing_) {
       case work::look_at_other:
         return got.ok() ? ask_for_the_same(got.answer->vm(), now) : finish_with(std::move(got));
+      case work::look_at_image:
+        return take_image(got, now);
       case work::create:
+        if (got.failure.code == errc::not_found && lacks_image_)
+          got.failure.hint =
+              "VM " + *inv_.value("--like") + " was made of it: --image IMAGE names another one";
         // Whatever keeps it from being made now, it may have been made before.
         if (got.ok() || is_passing(got) || !inv_.has("--if-missing"))
           return finish_with(std::move(got));
@@ -101,12 +114,15 @@ class vm_creation final : public procedure {
   }
 
  private:
-  enum class work : std::uint8_t { create, look_at_other, look_at_it };
+  enum class work : std::uint8_t { create, look_at_other, look_at_image, look_at_it };
 
   [[nodiscard]] request show(const std::string& name) const {
     pb::Query query;
     query.mutable_vm_show()->set_tenant(tenant_of(inv_));
     query.mutable_vm_show()->set_name(name);
+    return request_for(query);
+  }
+  [[nodiscard]] request request_for(const pb::Query& query) const {
     request_context c;
     c.timeout_ms = timeout_ms_;
     return make_request(frame_kind::query, query, c);
@@ -122,8 +138,31 @@ class vm_creation final : public procedure {
           "--like: the disk of VM " + other.spec().name() + " is a file that no other VM can have",
           "--disk-image FILE says which one this VM has, or --image IMAGE what its disk begins "
           "as"));
+    if (is_of_backup(other.spec().image()) && !has_beginning)
+      return finish_with(
+          make_error(errc::invalid_argument,
+                     "--like: VM " + other.spec().name() +
+                         " comes from a backup, which has its data and is no image for others",
+                     "--image IMAGE says what the disk of this VM begins as"));
     const auto spec = spec_for(inv_, template_of(other));
-    return spec ? ask_for(*spec, now) : finish_with(spec.error());
+    if (!spec) return finish_with(spec.error());
+    if (spec->image().empty()) return ask_for(*spec, now);
+    doing_ = work::look_at_image;
+    wanted_ = *spec;
+    pb::Query query;
+    query.set_image_show(wanted_.image());
+    return send_one(request_for(query));
+  }
+
+  /// The size of the other VM's disk gives way to an image that needs more.
+  task::step take_image(const command_result& got, task_clock now) {
+    lacks_image_ = got.failure.code == errc::not_found && !inv_.has("--image");
+    auto spec = wanted_;
+    if (got.ok() && !inv_.has("--disk"))
+      for (const auto& image : got.answer->images().items())
+        if (!image.files().empty())
+          spec.set_disk_bytes(std::max(spec.disk_bytes(), image.files(0).disk_bytes()));
+    return ask_for(spec, now);
   }
 
   task::step ask_for(const pb::VmSpec& spec, task_clock now) {
@@ -179,6 +218,7 @@ class vm_creation final : public procedure {
   const operation_id op_;
   work doing_ = work::create;
   pb::VmSpec wanted_;
+  bool lacks_image_ = false;  // that of the other VM has been deleted
   command_result refused_;
 };
 

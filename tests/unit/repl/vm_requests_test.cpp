@@ -61,6 +61,9 @@ struct vm_requests : ::testing::Test {
       if (q.has_vm_show() && q.vm_show().name() != "web1")
         return refuse(errc::not_found, "there is no VM");
       if (q.has_vm_show()) *a.mutable_vm() = web1;
+      if (q.image_show() == "gone") return refuse(errc::not_found, "there is no image 'gone'");
+      if (q.image_show() == "bigger")
+        a.mutable_images()->add_items()->add_files()->set_disk_bytes(20 * GiB);
       return a;
     }
     auto& c = commands.emplace_back();
@@ -126,6 +129,17 @@ TEST_F(vm_requests, flags_beside_it_change_that) {
   EXPECT_EQ(spec.placement().anti_affinity_group(), "other");
   EXPECT_EQ(spec.ports(0).host(), 81u);
   EXPECT_EQ(spec.copies(), 1u);
+}
+
+TEST_F(vm_requests, a_vm_like_another_one_may_need_another_image) {
+  ASSERT_TRUE(run("vm create web9 --like web1 --image bigger").ok());
+  EXPECT_EQ(created().disk_bytes(), 20 * GiB);
+  web1.mutable_spec()->set_image("gone");
+  EXPECT_THAT(run("vm create web9 --like web1").failure.hint, HasSubstr("--image IMAGE"));
+  web1.mutable_spec()->set_image("backup-0123456789abcdef");
+  EXPECT_THAT(run("vm create web9 --like web1").failure.message, HasSubstr("from a backup"));
+  ASSERT_TRUE(run("vm create web9 --like web1 --image debian12").ok());
+  EXPECT_EQ(created().disk_bytes(), 10 * GiB);
 }
 
 TEST_F(vm_requests, a_file_of_one_vm_is_not_another_ones_disk) {
