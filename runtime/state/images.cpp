@@ -105,6 +105,7 @@ class image_commands : at_work {
                                  pb::Answer& answer) const;
   [[nodiscard]] bool has_passed(const pb::Image& image) const;
   [[nodiscard]] std::string disk_to_begin_as(const pb::Image& image) const;
+  [[nodiscard]] pb::Image without_shared_files(const pb::Image& image) const;
   [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int place) const;
 };
 
@@ -214,11 +215,30 @@ bool image_commands::has_passed(const pb::Image& image) const {
          });
 }
 
+/// Disks begin as files, by their hashes: one that another image keeps on some node stays.
+pb::Image image_commands::without_shared_files(const pb::Image& image) const {
+  pb::Image out = image;
+  auto& files = *out.mutable_files();
+  table().items().for_each([&](const image_table::item& i) {
+    const pb::Image& other = *i.message;
+    if (other.passing() || other.name() == image.name()) return;
+    const auto is_shared = [&](const pb::ImageFile& file) {
+      return std::ranges::any_of(other.files(), [&](const pb::ImageFile& f) {
+        return f.hash() == file.hash() && !f.nodes().empty();
+      });
+    };
+    files.erase(std::remove_if(files.begin(), files.end(), is_shared), files.end());
+  });
+  return out;
+}
+
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto* old = table().find(name);
   if (old == nullptr) return refuse_unknown(name, answer);
   const bool own_copies = level() >= own_copies_level;
-  const auto users = own_copies ? waiting_for(vms_and_nodes, *old) : users_of(vms_and_nodes, *old);
+  const auto going = own_copies ? without_shared_files(*old) : *old;
+  const auto users =
+      own_copies ? waiting_for(vms_and_nodes, going) : users_of(vms_and_nodes, going);
   if (!users.empty()) {
     const auto user = vms_and_nodes.vm(*users.begin());
     const auto& first = user->spec().name();
@@ -231,7 +251,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
                   own_copies ? "`vm start " + first + whose + "` makes its disk"
                              : "delete the VM first; see `image show " + name + "`");
   }
-  if (const auto disk = disk_to_begin_as(*old); !disk.empty())
+  if (const auto disk = disk_to_begin_as(going); !disk.empty())
     return refuse(answer, errc::invalid_state,
                   label(*old) + " is in use: disk " + quote(disk) + " is still to be made of it",
                   "delete the disk first");

@@ -183,6 +183,16 @@ TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {
   EXPECT_EQ(code_of(f.act("web", pb::VM_STOP)), errc::ok) << "the VM goes on without it";
 }
 
+TEST_F(images, can_go_while_another_one_has_the_same_file) {
+  ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
+  ASSERT_EQ(code_of(create("same")), errc::ok);
+  EXPECT_EQ(code_of(remove("debian")),
+            testing::tested_level() >= own_copies_level ? errc::ok : errc::invalid_state);
+  EXPECT_EQ(code_of(remove("same")), errc::invalid_state);
+  ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  EXPECT_EQ(f.vm("web").disks(0).base(), std::string(32, 'a'));
+}
+
 TEST_F(images, of_a_vm_with_more_disks_begin_a_clone_with_as_many) {
   pb::Command c;
   auto& both = *c.mutable_image_add();
