@@ -11,6 +11,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
+#include "runtime/repl/node_job.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/sums.hpp"
 #include "runtime/repl/text_table.hpp"
@@ -33,7 +34,8 @@ constexpr std::array add_flags{
     flag_spec{.name = "--sums",
               .value = "FILE",
               .help = "file here that lists its checksum, such as SHA512SUMS",
-              .kind = completes::file}};
+              .kind = completes::file},
+    time_limit};
 constexpr std::array list_flags{limit, after, stale};
 
 checked check_name(const invocation& i) {

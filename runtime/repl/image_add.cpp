@@ -89,7 +89,7 @@ class image_add final : public procedure {
 }  // namespace
 
 std::unique_ptr<procedure> make_image_add(const procedure_plan& plan) {
-  return std::make_unique<image_add>(plan);
+  return within_time_limit(plan, std::make_unique<image_add>(plan));
 }
 
 }  // namespace blixard::repl

@@ -13,7 +13,60 @@ constexpr std::uint32_t ask_again_ms = 200;
 constexpr int lost_max = 30;
 constexpr std::uint32_t last_word_ms = 1000;
 
+/// It ends only when all that was asked has been answered, the last words last.
+class limited final : public procedure {
+ public:
+  limited(const procedure_plan& plan, std::unique_ptr<procedure> work)
+      : what_(plan.inv.spec->name()), timeout_ms_(plan.timeout_ms), work_(std::move(work)) {}
+
+  task::step start(task_clock now) override {
+    end_ = {now, timeout_ms_};
+    return pass(work_->start(now), now);
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    --under_way_;
+    return is_over_ ? give_up() : pass(work_->on_reply(r, now, which), now);
+  }
+  task::step on_timer(task_clock now) override {
+    return is_over_ ? give_up() : pass(work_->on_timer(now), now);
+  }
+  std::vector<request> last_words() override { return work_->last_words(); }
+
+ private:
+  task::step pass(task::step s, task_clock now) {
+    is_over_ = s.what != task::step::kind::finish && end_.passed(now);
+    if (is_over_) return give_up();
+    under_way_ += s.send.size();
+    return s;
+  }
+
+  task::step give_up() {
+    task::step out{.what = task::step::kind::send};
+    if (under_way_ == 0 && !std::exchange(has_told_, true)) out.send = work_->last_words();
+    under_way_ += out.send.size();
+    if (under_way_ != 0) return out;
+    return finish_with(make_error(
+        errc::timeout,
+        what_ + " is not done after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
+        "give it a longer --timeout, or none"));
+  }
+
+  const std::string what_;
+  const std::uint32_t timeout_ms_;
+  const std::unique_ptr<procedure> work_;
+  deadline end_;
+  std::size_t under_way_ = 0;
+  bool is_over_ = false;
+  bool has_told_ = false;
+};
+
 }  // namespace
+
+std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
+                                             std::unique_ptr<procedure> work) {
+  if (!plan.inv.has(has_time_limit)) return work;
+  return std::make_unique<limited>(plan, std::move(work));
+}
 
 bool is_passing(const command_result& r) {
   const auto code = r.failure.code;

@@ -3,14 +3,28 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/repl/procedure.hpp"
 
 namespace blixard::repl {
+
+/// Of the commands that have such work done.
+inline constexpr flag_spec time_limit{
+    .name = "--timeout", .value = "S", .help = "give up after S seconds [never]"};
+
+/// Stands among the flags of a command that has a --timeout in its own table, and in its own words.
+/// Otherwise that flag comes from `ctl --timeout` or from a JSON line, and is for each answer.
+inline constexpr std::string_view has_time_limit = "own --timeout";
+
+/// `work`, which gives up with errc::timeout and its last words if the command has a time limit.
+[[nodiscard]] std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
+                                                           std::unique_ptr<procedure> work);
 
 class node_job {
  public:

@@ -4,6 +4,7 @@
 #include "runtime/base/suggest.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/commands.hpp"
+#include "runtime/repl/node_job.hpp"
 #include "runtime/repl/text_table.hpp"
 
 namespace blixard::repl {
@@ -158,6 +159,9 @@ class reader {
     }
     if (auto ok = check_count(); !ok) return tl::unexpected(ok.error());
     take_names();
+    if (out_.has(time_limit.name) &&
+        std::ranges::find(spec().flags, time_limit.name, &flag_spec::name) != spec().flags.end())
+      out_.flags[std::string{has_time_limit}] = {""};
     return std::move(out_);
   }
 

@@ -22,6 +22,7 @@ constexpr std::array vm_and_name{
 constexpr std::array name_arg{
     arg_spec{.name = "SNAPSHOT", .kind = completes::listed, .choices = "snapshot"}};
 constexpr std::array tenant_flags{tenant};
+constexpr std::array create_flags{tenant, time_limit};
 constexpr std::array list_flags{limit, after, stale};
 
 /// As the cluster knows it.
@@ -104,6 +105,7 @@ class snapshot_create final : public procedure {
     return job_.start(std::move(what), {});
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
+  std::vector<request> last_words() override { return job_.last_words(); }
 
  private:
   const invocation inv_;
@@ -113,7 +115,7 @@ class snapshot_create final : public procedure {
 };
 
 std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
-  return std::make_unique<snapshot_create>(plan);
+  return within_time_limit(plan, std::make_unique<snapshot_create>(plan));
 }
 
 result restore(const invocation& i, const request_context& c) {
@@ -168,7 +170,7 @@ std::string text_of(const pb::ImageItems& images, const node_names& names) {
 
 const noun& snapshot_noun() {
   static const noun all{
-      .commands = {{"snapshot", "create", vm_and_name, tenant_flags,
+      .commands = {{"snapshot", "create", vm_and_name, create_flags,
                     "keep a VM's disks as they are now; also an image for new VMs",
                     "snapshot create web@before-update", action::request, create, make_create},
                    {"snapshot", "list", no_args, list_flags, "list all snapshots", "snapshot list",

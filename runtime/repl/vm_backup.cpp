@@ -42,7 +42,7 @@ constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
 constexpr std::array restore_args{
     arg_spec{.name = "FILE", .kind = completes::file},
     arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
-constexpr std::array tenant_flags{tenant};
+constexpr std::array backup_flags{tenant, time_limit};
 
 result create(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
@@ -142,7 +142,7 @@ class backup_create final : public procedure {
 
   std::vector<request> last_words() override {
     if (doing_ == work::snapshot) return job_.last_words();
-    return doing_ == work::copy ? what_forgets() : std::vector<request>{};
+    return doing_ == work::copy || doing_ == work::forget ? what_forgets() : std::vector<request>{};
   }
 
  private:
@@ -353,11 +353,11 @@ class backup_create final : public procedure {
 
 const noun& backup_noun() {
   static const noun all{
-      .commands = {{"backup", "create", create_args, tenant_flags,
+      .commands = {{"backup", "create", create_args, backup_flags,
                     "save a VM in a file here, while it runs, with its settings in FILE.json",
                     "backup create web web.qcow2", action::request, create,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-                      return std::make_unique<backup_create>(plan);
+                      return within_time_limit(plan, std::make_unique<backup_create>(plan));
                     }},
                    {"backup", "restore", restore_args, restore_flags,
                     "create a VM from such a file", "backup restore web.qcow2 web2",

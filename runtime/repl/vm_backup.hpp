@@ -6,6 +6,7 @@
 
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
+#include "runtime/repl/node_job.hpp"
 #include "runtime/repl/procedure.hpp"
 
 namespace blixard::repl {
@@ -21,7 +22,8 @@ inline constexpr std::array restore_flags{
               .value = "HOST:GUEST",
               .help = "forward this port of its node, and none of the former ones",
               .repeated = true},
-    tenant};
+    tenant,
+    time_limit};
 
 namespace build {
 /// The procedure does it; this checks what was typed.

@@ -202,7 +202,7 @@ class backup_restore final : public procedure {
     if (doing_ == work::upload || doing_ == work::job)
       for (std::size_t i = 0; i <= sent_ && i < files_.size(); ++i)
         out.push_back(end_on_node(files_[i].id(), files_[i].node()));
-    if (doing_ == work::create) out.push_back(delete_image({}));
+    if (doing_ == work::create || doing_ == work::take_back) out.push_back(delete_image({}));
     return out;
   }
 
@@ -360,7 +360,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
-  return std::make_unique<repl::backup_restore>(plan);
+  return within_time_limit(plan, std::make_unique<repl::backup_restore>(plan));
 }
 
 }  // namespace blixard::repl

@@ -150,6 +150,14 @@ class Images(Case):
         self.assertEqual(
             self.refused(cluster, "image", "add", "web", nobody, *right)["code"], "unavailable"
         )
+        silent.listen()  # now it takes the request, and never answers
+        late = self.refused(cluster, "image", "add", "web", nobody, *right, "--timeout", "2")
+        self.assertEqual(late["code"], "timeout")
+        silent.settimeout(30)
+        with silent.accept()[0] as download:
+            download.settimeout(30)
+            while download.recv(4096):  # until the node has ended it
+                pass
         image = cluster.ok("image", "add", "web", url, *right)
         self.assertEqual(image["files"][0]["sha256"], right[1])
         # As Debian publishes it.

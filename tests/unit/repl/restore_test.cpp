@@ -96,6 +96,7 @@ class restore_test : public testing::Test {
   command_result run(std::vector<std::string> words, const answer_fn& other = {}) {
     words.insert(words.begin(), {"backup", "restore", file});
     task t(*parse_command(words), {}, 10'000);
+    std::uint64_t now_ms = 1;
     std::vector<request> waiting;
     auto s = t.start({1, 0});
     for (std::size_t which = 0; s.what != kind::finish; ++which) {
@@ -109,7 +110,8 @@ class restore_test : public testing::Test {
       if (asked.empty() || asked.back() != word) asked.push_back(word);
       last = waiting[which];
       const auto bytes = answer(word, waiting[which], other).SerializeAsString();
-      s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+      if (word == "piece") now_ms += 60'000;  // longer than any answer may take
+      s = t.on_reply(std::as_bytes(std::span(bytes)), {now_ms, 0}, which);
     }
     return s.result ? std::move(*s.result) : command_result{};
   }
@@ -185,6 +187,13 @@ TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
   pb::Command c;
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
   EXPECT_EQ(c.vm_create().spec().placement().ByteSizeLong(), 0U);
+}
+
+TEST_F(restore_test, gives_up_at_a_timeout_of_its_own_and_tells_the_node) {
+  back_up();
+  const auto r = run({"--timeout", "30"});
+  EXPECT_EQ(r.failure.code, errc::timeout);
+  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "end"));
 }
 
 TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
