@@ -108,8 +108,10 @@ void image_manager::tick() {
 
 void image_manager::look() {
   const auto applied = facts_.flags->state().applied;
-  if (applied == seen_) return;
+  const bool registered = facts_.registered.load(std::memory_order_acquire);
+  if (applied == seen_ && registered == was_registered_) return;
   seen_ = applied;
+  was_registered_ = registered;
   images_.clear();
   nodes_.clear();
   pb::Query q;
@@ -135,7 +137,7 @@ void image_manager::take_page(const pb::Answer& page) {
       q.mutable_image_list()->set_after(page.images().next());
   } else {
     nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
-    if (page.nodes().next() == 0) return stock_.learn(images_, nodes_);
+    if (page.nodes().next() == 0) return stock_.learn(images_, nodes_, was_registered_);
     q.mutable_node_list()->set_after(page.nodes().next());
   }
   looking_ = ask(frame_kind::local, to_slice(q));

@@ -48,7 +48,8 @@ class image_manager final : public images_actor::base {
 
   request_id looking_;  // the page that is asked for; 0: none
   std::uint64_t looked_ns_ = 0;
-  log_index seen_;  // what was applied when the last look began
+  log_index seen_;               // what was applied when the last look began
+  bool was_registered_ = false;  // then: so the state was not one of before this start
   std::vector<pb::Image> images_;
   std::vector<pb::Node> nodes_;
 };

@@ -12,8 +12,10 @@
 #include <cstring>
 #include <ctime>
 #include <filesystem>
+#include <sstream>
 
 #include "messages/unique_fd.hpp"
+#include "runtime/base/names.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/base/unix_time.hpp"
@@ -23,6 +25,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr const char* owner_name = "owner";
 constexpr std::size_t block_bytes = 64 * limits::KiB;
 constexpr std::size_t hash_bytes = sha256::bytes;
 const std::string zeroes(block_bytes, '\0');
@@ -268,6 +271,22 @@ std::vector<std::string> store::hashes() const {
   return out;
 }
 
+std::set<std::string> store::owned_by(std::uint64_t cluster) const {
+  constexpr std::size_t note_max_bytes = 64 * limits::MiB;
+  std::istringstream lines{read_file(directory_ + "/" + owner_name, note_max_bytes).value_or("")};
+  std::set<std::string> out;
+  std::string line;
+  if (!std::getline(lines, line) || line != hex_digits(cluster)) return out;
+  while (std::getline(lines, line)) out.insert(hash_of_hex(line));
+  return out;
+}
+
+checked store::note_owned(std::uint64_t cluster, const std::set<std::string>& hashes) const {
+  std::string text = hex_digits(cluster) + "\n";
+  for (const auto& hash : hashes) text += hex_of(hash) + "\n";
+  return write_file(directory_ + "/" + owner_name, text, false);
+}
+
 void store::keep_backups() const {
   std::error_code failed;
   for (fs::directory_iterator at{directory_, failed}, end; !failed && at != end;
@@ -303,7 +322,7 @@ void store::tidy(std::int64_t older_than_s) const {
     // Who reads a backup touches it all the while (keep_backups); it may be as large as disks are.
     const auto wait = name.starts_with("backup-") ? older_than_s / 6 : older_than_s;
     struct stat info {};
-    if (hash_of_hex(name).empty() && ::stat(path.c_str(), &info) == 0 &&
+    if (hash_of_hex(name).empty() && name != owner_name && ::stat(path.c_str(), &info) == 0 &&
         now - std::max(info.st_mtime, info.st_ctime) > wait)
       ::unlink(path.c_str());
   }

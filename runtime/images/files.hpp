@@ -8,8 +8,9 @@
 //   images/disk-UUID     a disk made of an image, until its VM takes it
 //   images/raw-...       a qcow2 image, unpacked: for the next disks that are made of it
 //   images/backup-ID     a disk as it was, until a client has read it
+//   images/owner         the id of a cluster, and the whole files that are here for it
 //
-// What has no digits alone for a name is temporary, and goes when nobody has touched it for a
+// What else has no digits alone for a name is temporary, and goes when nobody has touched it for a
 // while.
 #pragma once
 
@@ -18,6 +19,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -98,6 +100,11 @@ class store {
   /// The temporary file becomes that of the hash, which it has: durable on return.
   [[nodiscard]] checked place(const std::string& temporary, std::string_view hash) const;
   [[nodiscard]] std::vector<std::string> hashes() const;
+  /// The hashes that were noted for this cluster; none where the note is of another one, or lost.
+  [[nodiscard]] std::set<std::string> owned_by(std::uint64_t cluster) const;
+  /// Errors: as system_error.
+  [[nodiscard]] checked note_owned(std::uint64_t cluster,
+                                   const std::set<std::string>& hashes) const;
   /// A client reads one file of a backup after the other: the next ones stay as long.
   void keep_backups() const;
   /// At a start: removes temporary files with which nobody goes on. Those are what an earlier

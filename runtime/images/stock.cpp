@@ -77,7 +77,9 @@ checked stock::start(cluster_id cluster) {
   store_.clear_unfinished([uploads = jobs::begin_of_uploads()](std::string_view name) {
     return name.starts_with(uploads) || name.starts_with(begin_of_unpacked());
   });
-  for (auto& hash : store_.hashes()) found_.insert(std::move(hash));
+  owned_ = store_.owned_by(cluster.value());
+  for (auto& hash : store_.hashes())
+    if (!owned_.contains(hash)) found_.insert(std::move(hash));
   const auto run = [this](const char* name, void (stock::*work)()) {
     threads_.emplace_back([this, name, work] {
       ::prctl(PR_SET_NAME, name);
@@ -154,7 +156,8 @@ void stock::was_read(const pb::FileRead& wanted) {
 
 // ------------------------------------------------------------------ what the cluster knows
 
-void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes) {
+void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+                  bool is_current) {
   nodes_there there;
   for (const auto& n : nodes)
     if (is_there(n)) there.emplace(n.id(), &n);
@@ -193,6 +196,7 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
     const std::scoped_lock lock{mutex_};
     known_ = std::move(known);
     learned_ = clock::now();
+    is_current_ = is_current;
     std::erase_if(passing_, [&](const auto& p) { return !passing.contains(p.first); });
     for (const auto& name : passing) passing_.try_emplace(name, learned_ + settings_.passing_for);
     if (const auto own = there.find(self); own != there.end())
@@ -448,14 +452,26 @@ void stock::tick() {
   for (const auto& [tell, what] : news) tell(what);
   for (const auto& path : useless) ::unlink(path.c_str());  // may take a while
   store_.tidy(temporary_s);
+  note_owned();
 }
 
-/// Files that no image has named for a while: a job may be about to name one. What was here before
-/// this process stays: the cluster may have been made anew of a state that does not know it.
+/// For the next process, which may find that their images have been deleted meanwhile.
+void stock::note_owned() {
+  std::set<std::string> owned;
+  for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
+  {
+    const std::scoped_lock lock{mutex_};
+    for (const auto& hash : found_) owned.erase(hash);
+  }
+  if (owned != owned_ && store_.note_owned(cluster_.value(), owned)) owned_ = std::move(owned);
+}
+
+/// Files that no image has named for a while: a job may be about to name one. What is not known to
+/// be this cluster's stays: the cluster may have been made anew of a state that does not know it.
 std::vector<std::string> stock::forget_unnamed() {
   std::vector<std::string> out;
   const auto now = clock::now();
-  if (learned_ == clock::time_point{}) return out;
+  if (!is_current_) return out;
   std::erase_if(wanted_, [this](const auto& f) {
     return !f.second.running && !known_.contains(f.first) && !f.second.urgent;
   });

@@ -65,8 +65,10 @@ class stock {
   /// end.
   void was_read(const pb::FileRead& wanted);
 
-  /// All images and all nodes, as the cluster has them by now.
-  void learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes);
+  /// All images and all nodes, as the cluster has them by now. `is_current`: this node has caught
+  /// up with the cluster since its start. No file is deleted before that.
+  void learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+             bool is_current);
   /// Somebody waits for learn().
   [[nodiscard]] bool is_curious() const;
   /// What the cluster does not know of the files here, and images of which it is to see whether
@@ -110,6 +112,7 @@ class stock {
   [[nodiscard]] std::string how_far(const order& o) const;
   [[nodiscard]] bool is_hopeless(const order& o) const;
   [[nodiscard]] std::vector<std::string> forget_unnamed();
+  void note_owned();
 
   const settings settings_;
   const store store_;
@@ -117,17 +120,19 @@ class stock {
   cluster_id cluster_;
   std::atomic<bool> stopping_{false};
   std::vector<std::thread> threads_;
+  std::set<std::string> owned_;  // as the store has noted them; of start() and tick()
 
   mutable std::mutex mutex_;  // protects what follows; held for a moment
   std::condition_variable changed_;
   std::map<std::string, known_file> known_;           // by hash
   std::map<std::string, clock::time_point> passing_;  // when to ask about them, by name
   clock::time_point learned_;
+  bool is_current_ = false;
   std::uint64_t incarnation_ = 0;
   std::map<std::string, fetching> wanted_;
   std::vector<std::shared_ptr<order>> orders_;
   std::map<std::string, clock::time_point> unnamed_;  // since when
-  std::set<std::string> found_;  // was here at the start, and no image has named it since
+  std::set<std::string> found_;  // may be of another cluster: no image has named it since the start
 };
 
 }  // namespace blixard::images

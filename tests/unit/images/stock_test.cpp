@@ -27,10 +27,10 @@ struct one_node : ::testing::Test {
     it.reset();
     fs::remove_all(folder);
   }
-  void start(std::chrono::seconds forget_after) {
+  void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
     it.emplace(stock::settings{
         .data_dir = folder.string(), .self = node_id{1}, .forget_after = forget_after});
-    ASSERT_TRUE(it->start(cluster_id{7}));
+    ASSERT_TRUE(it->start(cluster));
   }
   /// A file of an image, by its hash.
   std::string put(const std::string& content) const {
@@ -43,7 +43,7 @@ struct one_node : ::testing::Test {
   [[nodiscard]] bool has(const std::string& hash) const {
     return fs::exists(folder / "images" / hex_of(hash));
   }
-  void learn(const std::string& hash) {
+  void learn(const std::string& hash, bool is_current = true) {
     pb::Node self;
     self.set_id(1);
     self.set_state(pb::NODE_READY);
@@ -51,7 +51,7 @@ struct one_node : ::testing::Test {
     pb::Image image;
     image.set_name("web");
     image.add_files()->set_hash(hash);
-    it->learn({image}, {self});
+    it->learn({image}, {self}, is_current);
   }
 };
 
@@ -71,6 +71,22 @@ TEST_F(one_node, what_no_image_names_goes_after_a_while) {
   EXPECT_TRUE(has(named));
   EXPECT_FALSE(has(other));
   EXPECT_TRUE(has(unknown)) << "it was here before";
+}
+
+TEST_F(one_node, the_file_of_a_deleted_image_goes_after_a_restart_in_the_same_cluster_only) {
+  const auto deleted = put("deleted");
+  for (const std::uint64_t cluster : {8, 7}) {
+    start(std::chrono::seconds{0});
+    learn(deleted);
+    it->tick();
+    start(std::chrono::seconds{0}, cluster_id{cluster});
+    learn("another", false);
+    it->tick();
+    EXPECT_TRUE(has(deleted)) << "the node may be behind";
+    learn("another");
+    it->tick();
+    EXPECT_EQ(has(deleted), cluster != 7);
+  }
 }
 
 TEST_F(one_node, what_an_earlier_process_was_making_goes_with_the_next_start) {
