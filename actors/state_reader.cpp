@@ -342,6 +342,8 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     a.set_message("VM '" + wanted.name() + "' is on no node, so " + what_follows);
     a.set_hint(
         words::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
+    if (vm->desired() == pb::DESIRED_STOPPED)
+      a.set_hint("`vm start " + wanted.name() + "` gives it a node");
     answer(from, a);
     return nullptr;
   }

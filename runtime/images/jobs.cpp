@@ -287,6 +287,9 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
     if (done && from.empty()) done = make_empty(disk.file, disk.bytes);
     if (done && !from.empty())
       done = copy_file(from, disk.file, progress_of(j, "copying", disk.bytes));
+    if (done && size_of(disk.file) < disk.bytes &&
+        ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
+      done = tl::unexpected(system_error("cannot size " + disk.file));
   }
   facts->still.reset();
   pb::Image image;

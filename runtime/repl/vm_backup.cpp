@@ -15,6 +15,7 @@
 #include "messages/vm_next.hpp"
 #include "runtime/base/entropy.hpp"
 #include "runtime/base/home.hpp"
+#include "runtime/base/names.hpp"
 #include "runtime/base/sha256.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/base/units.hpp"
@@ -73,13 +74,14 @@ bool is_half_of(const std::string& vm, const std::string& name) {
   });
 }
 
-/// FILE, or in a folder one that has the VM's name and the time.
+/// FILE, or in a folder one that has the VM's name, the time, and a tenant other than the default.
 std::string file_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
   std::error_code unknown;
   if (!fs::is_directory(path, unknown)) return path;
   remove_abandoned(path, [&](const std::string& name) { return is_half_of(i.args[0], name); });
-  return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + ".qcow2")).string();
+  const auto whose = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
+  return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + whose + ".qcow2")).string();
 }
 
 /// A backup takes the place of a former one, and of nothing else.

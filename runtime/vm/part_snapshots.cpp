@@ -53,7 +53,9 @@ std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
     auto file = vm_.folder_of_disk(id) + "/data";
     std::error_code unknown;
     const auto size = std::filesystem::file_size(file, unknown);
-    out.push_back({name, unknown ? bytes : size, std::move(file)});
+    // The file of a disk that has grown follows at the next start.
+    const auto kept = vm_.is_up() ? size : std::max<std::uint64_t>(size, bytes);
+    out.push_back({name, unknown ? bytes : kept, std::move(file)});
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);

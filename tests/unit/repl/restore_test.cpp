@@ -196,6 +196,17 @@ TEST_F(restore_test, gives_up_at_a_timeout_of_its_own_and_tells_the_node) {
   EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "end"));
 }
 
+TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
+  const auto backup = [&](const std::string& tenant) {
+    return task(*parse_command(
+                    std::vector<std::string>{"backup", "create", "db", folder, "--tenant", tenant}),
+                {}, 10'000);
+  };
+  std::ofstream(folder + "/db-19700101-000001Z.qcow2") << "this name is taken";
+  EXPECT_EQ(backup("default").start({1, 1000}).what, kind::finish);
+  EXPECT_EQ(backup("acme").start({1, 1000}).what, kind::send);
+}
+
 TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   const auto first = back_up(1);
   const auto data = content(first.files[1].path);
