@@ -1,7 +1,7 @@
 // `vm set`: what is given becomes the VM's; and what its node makes of that while it runs is waited
 // for, for a moment, so that the answer says what is left for its next start.
 //
-//   [cluster status] ─► vm set ─► [what does its node make of it?] ─► [disk set]
+//   [vm show] ─► [cluster status] ─► vm set ─► [what does its node make of it?] ─► [disk set]
 //
 // Members of an earlier release would leave out what they do not know, without a word: so the
 // cluster's level is asked first where that matters.
@@ -82,6 +82,9 @@ checked fill_without(const invocation& i, pb::VmSpec& gone) {
   for (const auto& key : i.values("--no-env")) gone.mutable_process()->add_env()->set_key(key);
   for (const auto& key : i.values("--no-require"))
     gone.mutable_placement()->add_constraints()->set_key(key);
+  // An empty one is none. Whichever the VM has goes.
+  if (i.value("--kernel") == "") gone.mutable_qemu()->set_kernel("any");
+  if (i.value("--append") == "") gone.mutable_qemu()->set_append("any");
   for (const auto& text : i.values("--no-port")) {
     const auto host = parse_unsigned(text, 65535);
     if (!host) return at_flag("--no-port", host.error());
@@ -132,17 +135,17 @@ class vm_setting final : public procedure {
   task::step start(task_clock now) override {
     const auto whole = inv_.spec->build(inv_, context(now));
     if (!whole) return finish_with(whole.error());
-    const bool is_known_to_all = std::ranges::all_of(inv_.flags, [](const auto& flag) {
-      return std::ranges::find(of_every_level, flag.first) != of_every_level.end();
-    });
-    if (is_known_to_all) return set(now);
-    doing_ = work::ask_level;
-    return send_one(local_status(timeout_ms_));
+    if (!inv_.has("--disk")) return begin(now);
+    doing_ = work::find_disk;
+    return show();
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
     switch (doing_) {
+      case work::find_disk:
+        if (!got.ok()) return finish_with(std::move(got));
+        return got.answer->vm().spec().disk_bytes() != 0 ? begin(now) : finish_with(no_disk());
       case work::ask_level:
         if (!got.ok()) return finish_with(std::move(got));
         if (got.answer->status().level() < changes_all) return finish_with(members_are_older());
@@ -166,7 +169,7 @@ class vm_setting final : public procedure {
   task::step on_timer(task_clock /*now*/) override { return show(); }
 
  private:
-  enum class work : std::uint8_t { ask_level, set, look, grow, show };
+  enum class work : std::uint8_t { find_disk, ask_level, set, look, grow, show };
 
   [[nodiscard]] request_context context(task_clock now) const {
     request_context c;
@@ -175,6 +178,21 @@ class vm_setting final : public procedure {
     c.seq = op_.seq;
     c.timeout_ms = timeout_ms_;
     return c;
+  }
+
+  [[nodiscard]] error no_disk() const {
+    return make_error(errc::invalid_state,
+                      "VM '" + inv_.args[0] + "' has no disk of its own that could grow",
+                      "it can get another disk: see `help disk attach`");
+  }
+
+  task::step begin(task_clock now) {
+    const bool is_known_to_all = std::ranges::all_of(inv_.flags, [](const auto& flag) {
+      return std::ranges::find(of_every_level, flag.first) != of_every_level.end();
+    });
+    if (is_known_to_all) return set(now);
+    doing_ = work::ask_level;
+    return send_one(local_status(timeout_ms_));
   }
 
   task::step set(task_clock now) {

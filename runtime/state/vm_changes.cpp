@@ -110,6 +110,12 @@ void change_first_boot(spec& of, const pb::VmSet& request) {
 /// An initial ramdisk belongs to its kernel.
 void change_boot(spec& to, const pb::VmSet& request) {
   const auto& from = request.spec().qemu();
+  const auto& gone = request.without().qemu();
+  if (to.has_qemu() && !gone.kernel().empty()) {
+    to.mutable_qemu()->clear_kernel();
+    to.mutable_qemu()->clear_initrd();
+  }
+  if (to.has_qemu() && !gone.append().empty()) to.mutable_qemu()->clear_append();
   const bool anew = has_field(request.fields(), spec::kQemuFieldNumber);
   if (anew || !from.kernel().empty()) {
     to.mutable_qemu()->set_kernel(from.kernel());

@@ -222,6 +222,15 @@ TEST_F(vm_requests, a_vms_own_disk_grows_by_the_command_that_all_disks_grow_by) 
   ASSERT_EQ(commands.size(), 3u);
   EXPECT_EQ(commands[1].vm_set().spec().vcpus(), 4u);
   EXPECT_EQ(both.answer->vm().spec().name(), "web1");
+  web1.mutable_spec()->clear_disk_bytes();
+  EXPECT_THAT(run("vm set web1 --disk 8M").failure.message, HasSubstr("has no disk of its own"));
+  EXPECT_EQ(commands.size(), 3u) << "a disk with its name is not its own";
+}
+
+TEST_F(vm_requests, an_empty_kernel_is_one_that_goes) {
+  ASSERT_TRUE(run("vm set web1 --kernel ''").ok());
+  EXPECT_NE(commands.back().vm_set().without().qemu().kernel(), "");
+  EXPECT_EQ(commands.back().vm_set().without().qemu().append(), "");
 }
 
 TEST_F(vm_requests, what_waits_for_the_next_start_is_shown) {

@@ -528,6 +528,17 @@ TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
   EXPECT_EQ(code_of(set_one(name_it)), errc::ok);
 }
 
+TEST_F(vm_with_disk_is_set, a_kernel_and_its_arguments_go_one_by_one) {
+  set_one([](auto& s) {
+    s.mutable_spec()->mutable_qemu()->set_kernel("/k");
+    s.mutable_spec()->mutable_qemu()->set_append("quiet");
+  });
+  set_one([](auto& s) { s.mutable_without()->mutable_qemu()->set_append("any"); });
+  EXPECT_EQ(one().next().qemu().kernel() + one().next().qemu().append(), "/k");
+  set_one([](auto& s) { s.mutable_without()->mutable_qemu()->set_kernel("any"); });
+  EXPECT_EQ(one().next().qemu().kernel(), "");
+}
+
 TEST_F(vm_with_disk_is_set, a_stopped_vm_is_not_wanted_where_its_disk_is_not) {
   f.observe("one", pb::PHASE_RUNNING);
   const auto pin_to_2 = [](auto& s) {
