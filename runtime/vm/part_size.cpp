@@ -79,6 +79,7 @@ void live_size::is_now(std::uint64_t set_index, const machine_size& size) {
 /// Where something of the spec that it has taken over waits for its next start.
 void live_size::describe(pb::VmReport_One& report) const {
   if (!vm_.wanted || vm_.wanted->outgrown() || vm_.plan.set_index < vm_.wanted->set_index()) return;
+  if (vm_.plan.vcpus == 0) return;                       // its start is not planned yet
   if (vm_.is_qemu() && vm_.plan.vcpus_max == 0) return;  // started by an earlier version
   auto wants = wanted();
   auto has = present();
