@@ -77,7 +77,9 @@ checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
 }
 
 checked build::fill_reach(const invocation& i, pb::VmReach& query) {
-  const auto given = *i.value("--reach");
+  auto given = *i.value("--reach");
+  for (char& c : given)  // names are the same in capitals
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   std::string_view text = given;
   query.set_tenant(tenant_of(i));
   query.set_name(i.args[0]);

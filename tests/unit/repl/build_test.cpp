@@ -230,6 +230,7 @@ TEST(build, what_is_between_two_vms_is_asked_by_name_and_port) {
   };
   EXPECT_EQ(reach("db:5432").name(), "web");
   EXPECT_EQ(reach("db:5432").to(), "db");
+  EXPECT_EQ(reach("DB:5432").to(), "db");
   EXPECT_EQ(reach("db:5432").port(), 5432U);
   EXPECT_EQ(reach("shop/db:53/udp").to_tenant(), "shop");
   EXPECT_EQ(reach("shop/db:53/udp").protocol(), "udp");
