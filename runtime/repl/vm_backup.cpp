@@ -55,7 +55,7 @@ result create(const invocation& i, const request_context& c) {
 
 // ---------------------------------------------------------------- where it goes
 
-/// 20261222-180632
+/// 20261222-180632Z
 std::string text_of_time(std::int64_t now_ms) {
   auto time = format_utc(now_ms);
   std::erase_if(time, [](char c) { return c == ':' || c == '-'; });
@@ -67,7 +67,7 @@ std::string text_of_time(std::int64_t now_ms) {
 bool is_half_of(const std::string& vm, const std::string& name) {
   const auto begin = vm + "-";
   if (!name.starts_with(begin) || !name.ends_with(".tmp")) return false;
-  const auto like = text_of_time(0);
+  const auto like = text_of_time(1);  // 0 is no time
   const auto time = std::string_view{name}.substr(begin.size(), like.size());
   return std::ranges::equal(time, like, [](char a, char b) {
     return (a >= '0' && a <= '9') == (b >= '0' && b <= '9') && (b != '-' || a == '-');

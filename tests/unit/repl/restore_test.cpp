@@ -207,6 +207,16 @@ TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
   EXPECT_EQ(backup("acme").start({1, 1000}).what, kind::send);
 }
 
+TEST_F(restore_test, a_backup_clears_a_folder_of_its_own_unfinished_files_only) {
+  const auto half = folder + "/db-20261222-180632Z.acme.qcow2.tmp";
+  const auto notes = folder + "/db-notes.tmp";
+  for (const auto& path : {half, notes}) std::ofstream(path) << "some of it";
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "db", folder}), {}, 10'000);
+  EXPECT_EQ(t.start({1, 1000}).what, kind::send);
+  EXPECT_FALSE(std::filesystem::exists(half));
+  EXPECT_TRUE(std::filesystem::exists(notes));
+}
+
 TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   const auto first = back_up(1);
   const auto data = content(first.files[1].path);
