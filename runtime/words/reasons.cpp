@@ -67,6 +67,24 @@ std::string label_text(const reason& why) {
 }
 
 /// Of a VM that has more from `vm set` than its node.
+std::string need_text(const voice& v, const std::string& node, const reason& lack) {
+  const auto need = number_of(lack, 0);
+  const auto free = number_of(lack, 1);
+  switch (lack.code()) {
+    case reason::MORE_VCPUS:
+      return std::to_string(need) + (need == 1 ? " more vcpu on " : " more vcpus on ") + node +
+             ", which has " + std::to_string(free) + " free";
+    case reason::MORE_MEMORY:
+      return size_text(need) + " more memory on " + node + ", which has " + size_text(free) +
+             " free";
+    case reason::PORT_TAKEN:
+      return "port " + std::to_string(need) + " on " + node + ", which another VM uses";
+    default:
+      return "more than " + node + " has: " + v.say(lack);
+  }
+}
+
+/// The same at levels 0 and 1.
 std::string shortage_text(const voice& v, const reason& lack) {
   const auto free = number_of(lack, 1);
   switch (lack.code()) {
@@ -108,10 +126,10 @@ std::string running_text(const voice& v, const reason& why) {
 
 std::string disk_text(const reason& why) { return "disk " + quote(name_of(why, 0)); }
 
-std::string given_up_text(const voice& v, const reason& why) {
+std::string given_up_text(const voice& v, const reason& why, const std::string& continues) {
   const auto from = number_of(why, 0);
   return "its owner gave up its disk, which stays on node " + node_list(v, why, 1) +
-         (from == 0 ? "" : "; it goes on from the older copy on " + v.node(from));
+         (from == 0 ? "" : "; it " + continues + " from the older copy on " + v.node(from));
 }
 
 // --- by what it is about; nullopt would do, but an empty text says as much: it is another part's.
@@ -129,8 +147,8 @@ std::string of_run(const voice& v, const reason& why, const std::string& cause) 
     case reason::WAITS_FOR_LEASE:
       return "waiting for this node's lease";
     case reason::LEASE_ENDED:
-      return "stopped, since its node's lease ended and no leader renewed it; it starts again "
-             "with the next one";
+      return "stopped because its node's lease expired and no leader renewed it; it starts again "
+             "when the node has a new lease";
     case reason::NOT_UP:
       return with("did not come up within " + duration());
     case reason::NOT_BOOTED:
@@ -142,9 +160,9 @@ std::string of_run(const voice& v, const reason& why, const std::string& cause) 
     case reason::DOES_NOT_DIE:
       return "does not die though it was killed; trying again";
     case reason::IS_PROCESS:
-      return "a process, no virtual machine: " + why.said();
+      return "runs as a process, not as a virtual machine: " + why.said();
     case reason::WILL_BE_PROCESS:
-      return "will be a process, no virtual machine: " + v.node(number_of(why, 0)) +
+      return "will run as a process, not as a virtual machine: " + v.node(number_of(why, 0)) +
              " does not offer QEMU";
     case reason::RUNS:
       return running_text(v, why);
@@ -190,31 +208,33 @@ std::string of_place(const voice& v, const reason& why, const std::string& cause
     case reason::HOME_CANNOT:
       return "its disk is on " + node + ", which cannot take it now: " + cause;
     case reason::COPY_UNSEEN:
-      return "the copy of its disk on " + node + " may be the newest, and has to be seen first";
+      return "the copy of its disk on " + node + " may be the newest and must be checked first";
     case reason::COPY_OLDER:
       return "the copy of its disk on " + node + " is older than the others";
     case reason::COPIES_OLDER:
-      return "all copies of its disk are older than they were, as that on " + node +
-             ": put back from backups? The newest one counts, once all of their nodes are there";
+      return "all copies of its disk are older than expected, including the one on " + node +
+             ": were they restored from backups? The newest one is used once all of their nodes "
+             "are up";
     case reason::TARGET_CANNOT:
       return "was to move to " + node + ", which cannot take it any more";
     case reason::NODE_SILENT:
-      return node + " does not answer: so it was when it last did";
+      return node + " is unreachable; this is the VM's last known state";
     case reason::NO_LEASE_HERE:
-      return "does not run: this node has no lease, which only a leader with a majority gives";
+      return "does not run: this node has no lease, and only a leader with a majority can grant "
+             "one";
     case reason::STANDS_STILL:
-      return "stands still since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
+      return "frozen since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
              ": this host is cut off from the cluster";
     case reason::PLACED:
       return placed_text(v, why);
     case reason::MOVED:
       return "moved from " + node + " to " + v.node(number_of(why, 1));
     case reason::STAYS:
-      return "stays on " + node + ", since the others lack something that it wrote";
+      return "stays on " + node + " because the other copies of its disk lack some of its writes";
     case reason::GOES_ON_AS_IT_WAS:
-      return "no node has room for what it was given: it goes on as it was";
+      return "no node has room for its new settings: it keeps the previous ones";
     case reason::WOULD_NEED:
-      return "would need of " + node + " " + shortage_text(v, why.because());
+      return "needs " + need_text(v, node, why.because());
     case reason::MAY_NOT_STAY:
       return "may not stay on " + node + ": " + cause;
     case reason::HAS_NO_ROOM:
@@ -247,7 +267,7 @@ std::string of_command(const voice& v, const reason& why) {
     case reason::CHANGED:
       return "changed";
     case reason::GOT_BACK:
-      return "goes on where it was: " + v.node(number_of(why, 0)) + " is back";
+      return "resumes where it was: " + v.node(number_of(why, 0)) + " is back";
     case reason::GOES_BACK:
       return std::string{"goes back to "} + (number_of(why, 0) == 0 ? "image " : "snapshot ") +
              quote(name_of(why, 0));
@@ -260,23 +280,23 @@ std::string of_disk(const voice& v, const reason& why) {
   const std::string node = v.node(number_of(why, 0));
   switch (why.code()) {
     case reason::GOT_DISK:
-      return "got " + disk_text(why);
+      return "attached " + disk_text(why);
     case reason::IS_TO_GET_DISK:
-      return "is to get " + disk_text(why);
+      return "attaching " + disk_text(why);
     case reason::GAVE_DISK:
-      return "gave away " + disk_text(why);
+      return "detached " + disk_text(why);
     case reason::IS_TO_GIVE_DISK:
-      return "is to give away " + disk_text(why);
+      return "detaching " + disk_text(why);
     case reason::DISK_GROWS:
       return disk_text(why) + " has " + size_text(number_of(why, 0)) + " from its next start on";
     case reason::GETS_NO_DISK:
-      return "gets no disk by itself any more: attach it again";
+      return "a pending disk attachment was cancelled: attach the disk again";
     case reason::COPY_SKIPPED:
-      return "its owner does without the copy of its disk on node " + node_list(v, why, 0);
+      return "its owner chose not to wait for the copy of its disk on node " + node_list(v, why, 0);
     case reason::DISK_GIVEN_UP:
-      return given_up_text(v, why);
+      return given_up_text(v, why, "continues");
     case reason::COPY_OUT:
-      return "the copy of its disk on " + node + " is out: it misses what is written from now on";
+      return "the copy of its disk on " + node + " is out of sync: it receives no more writes";
     case reason::COPY_WHOLE:
       return node + " has all of its disk" +
              (number_of(why, 1) == 0 ? ""
@@ -299,7 +319,7 @@ std::string of_node(const voice& v, const reason& why) {
     case reason::NODE_LEAVES:
       return leaving_text();
     case reason::NODE_STOPS:
-      return "has stopped for a moment, as it said";
+      return "has announced a short stop";
     case reason::READ_ONLY:
       return "has a data directory that cannot be written";
     case reason::LACKS_BACKEND:
@@ -322,6 +342,60 @@ std::string of_node(const voice& v, const reason& why) {
       return "another VM has port " + std::to_string(first) + " of the node";
     case reason::DISK_ELSEWHERE:
       return "the VM's disk is on " + node_names(why.n(), v.names);
+    default:
+      return {};
+  }
+}
+
+/// The sentences of levels 0 and 1, where later levels have other ones.
+std::string as_released(const voice& v, const reason& why) {
+  const std::string node = v.node(number_of(why, 0));
+  switch (why.code()) {
+    case reason::LEASE_ENDED:
+      return "stopped, since its node's lease ended and no leader renewed it; it starts again "
+             "with the next one";
+    case reason::IS_PROCESS:
+      return "a process, no virtual machine: " + why.said();
+    case reason::WILL_BE_PROCESS:
+      return "will be a process, no virtual machine: " + node + " does not offer QEMU";
+    case reason::COPY_UNSEEN:
+      return "the copy of its disk on " + node + " may be the newest, and has to be seen first";
+    case reason::COPIES_OLDER:
+      return "all copies of its disk are older than they were, as that on " + node +
+             ": put back from backups? The newest one counts, once all of their nodes are there";
+    case reason::NODE_SILENT:
+      return node + " does not answer: so it was when it last did";
+    case reason::NO_LEASE_HERE:
+      return "does not run: this node has no lease, which only a leader with a majority gives";
+    case reason::STANDS_STILL:
+      return "stands still since " + format_utc(static_cast<std::int64_t>(number_of(why, 0))) +
+             ": this host is cut off from the cluster";
+    case reason::STAYS:
+      return "stays on " + node + ", since the others lack something that it wrote";
+    case reason::GOES_ON_AS_IT_WAS:
+      return "no node has room for what it was given: it goes on as it was";
+    case reason::WOULD_NEED:
+      return "would need of " + node + " " + shortage_text(v, why.because());
+    case reason::GOT_BACK:
+      return "goes on where it was: " + node + " is back";
+    case reason::IS_TO_GET_DISK:
+      return "is to get " + disk_text(why);
+    case reason::GOT_DISK:
+      return "got " + disk_text(why);
+    case reason::GAVE_DISK:
+      return "gave away " + disk_text(why);
+    case reason::IS_TO_GIVE_DISK:
+      return "is to give away " + disk_text(why);
+    case reason::GETS_NO_DISK:
+      return "gets no disk by itself any more: attach it again";
+    case reason::COPY_SKIPPED:
+      return "its owner does without the copy of its disk on node " + node_list(v, why, 0);
+    case reason::COPY_OUT:
+      return "the copy of its disk on " + node + " is out: it misses what is written from now on";
+    case reason::DISK_GIVEN_UP:
+      return given_up_text(v, why, "goes on");
+    case reason::NODE_STOPS:
+      return "has stopped for a moment, as it said";
     default:
       return {};
   }
@@ -375,7 +449,8 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   const voice v{level, names};
   if (why.code() == reason::NOTHING) return {};
   const std::string cause = why.has_because() ? v.say(why.because()) : std::string{};
-  std::string out = of_run(v, why, cause);
+  std::string out = level < codes_level ? as_released(v, why) : std::string{};
+  if (out.empty()) out = of_run(v, why, cause);
   if (out.empty()) out = of_place(v, why, cause);
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);

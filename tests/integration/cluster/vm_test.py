@@ -471,7 +471,7 @@ class Vms(Case):
             lambda: node.ok("vm", "show", "web", "--stale"),
             lambda: node.ok("vm", "list", "--stale")["vms"][0],
         ):
-            eventually("the VM says why", lambda s=shown: "stands still since" in s()["reason"])
+            eventually("the VM says why", lambda s=shown: "frozen since" in s()["reason"])
             self.assertEqual(shown()["phase"], "paused")
         eventually("the log says why", lambda: "this node's lease has ended" in node.log())
         cluster.node(2).start()

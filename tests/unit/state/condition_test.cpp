@@ -159,7 +159,7 @@ TEST(condition, says_what_keeps_new_vms_away_and_what_ends_that) {
   lease.mutable_node_lease()->set_incarnation(1);
   lease.mutable_node_lease()->set_lease_seconds(60);
   f.run(lease);
-  EXPECT_EQ(refusal(), "has stopped for a moment, as it said > wait until node 1 is back");
+  EXPECT_EQ(refusal(), "has announced a short stop > wait until node 1 is back");
 }
 
 }  // namespace

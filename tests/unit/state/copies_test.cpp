@@ -173,12 +173,14 @@ TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
   ASSERT_EQ(say(change::OUT, 1), errc::ok) << "the file there is older, too";
   auto vm = f.vm("db");
   EXPECT_EQ(vm.node(), 0U);
-  EXPECT_THAT(vm.reason(), HasSubstr("put back from backups?"));
+  EXPECT_THAT(vm.reason(),
+              HasSubstr(testing::worded("restored from backups?", "put back from backups?")));
   EXPECT_EQ(homes().size(), 2U) << "any of them may be the newest";
   f.node_down(there);
   EXPECT_EQ(place(), errc::unplaceable);
   vm = f.vm("db");
-  EXPECT_THAT(vm.reason(), HasSubstr("has to be seen first"));
+  EXPECT_THAT(vm.reason(),
+              HasSubstr(testing::worded("must be checked first", "has to be seen first")));
   EXPECT_THAT(vm.fix(), HasSubstr("`vm start db --accept-loss`"));
   come(there, 2);
   ASSERT_EQ(place(), errc::ok);

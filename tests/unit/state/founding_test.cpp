@@ -200,7 +200,7 @@ TEST_F(founding_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be
   f.node_down(3);
   EXPECT_EQ(code_of(f.place(f.vm("db").id(), f.vm("db").generation(), 1)), errc::unplaceable);
   const auto said = "the copy of its disk on node " + std::to_string(other) +
-                    " may be the newest, and has to be seen first";
+                    " may be the newest and must be checked first";
   EXPECT_EQ(f.vm("db").reason(), said);
   EXPECT_NE(f.vm("db").fix().find("--accept-loss"), std::string::npos) << f.vm("db").fix();
   EXPECT_EQ(code_of(start("db", false)), errc::unplaceable);

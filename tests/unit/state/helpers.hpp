@@ -27,6 +27,11 @@ inline std::uint32_t tested_level() {
   return level == nullptr ? limits::level : static_cast<std::uint32_t>(std::atoi(level));
 }
 
+/// What the tested level says, where levels 0 and 1 have other words.
+inline std::string worded(const char* today, const char* released) {
+  return tested_level() < words::codes_level ? released : today;
+}
+
 inline constexpr std::uint64_t MiB = limits::MiB;
 inline constexpr std::uint64_t GiB = limits::GiB;
 

@@ -53,7 +53,7 @@ TEST_F(outage, a_node_that_is_back_has_the_vms_that_nobody_has_taken_and_the_sam
   EXPECT_EQ(vm.placed_index(), placed) << "its guard knows it by that";
   EXPECT_EQ(vm.generation(), generation + 1);
   EXPECT_FALSE(vm.has_left_behind());
-  EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "goes on where it was: node 1 is back");
+  EXPECT_EQ(vm.events(vm.events_size() - 1).text(), "resumes where it was: node 1 is back");
   EXPECT_EQ(f.vm("db").node(), 1U);
   EXPECT_EQ(code_of(f.place(vm.id(), generation, 2)), errc::conflict) << "a plan of before";
 }

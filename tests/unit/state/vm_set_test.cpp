@@ -136,7 +136,9 @@ TEST_F(vm_set, what_no_node_has_room_for_is_refused_while_it_runs) {
   becomes(pb::PHASE_RUNNING);
   const auto refused = set_memory(32 * GiB);
   EXPECT_EQ(code_of(refused), errc::unplaceable);
-  EXPECT_THAT(refused.message(), HasSubstr("31 GiB of memory more, and has 3 GiB"));
+  EXPECT_THAT(refused.message(),
+              HasSubstr(testing::worded("31 GiB more memory on node 1, which has 3 GiB free",
+                                        "31 GiB of memory more, and has 3 GiB")));
   EXPECT_EQ(vm().spec().memory_bytes(), GiB);
 }
 
@@ -225,7 +227,8 @@ TEST_F(vm_set, ports_are_kept_until_they_are_given_back) {
   EXPECT_TRUE(vm().outgrown()) << "another VM has it there by now";
   ASSERT_GT(vm().events_size(), 1);
   EXPECT_THAT(vm().events(vm().events_size() - 2).text(),
-              HasSubstr("port 8080, which another VM has there"));
+              HasSubstr(testing::worded("port 8080 on node 1, which another VM uses",
+                                        "port 8080, which another VM has there")));
 }
 
 TEST_F(vm_set, rules_and_quotas_hold) {

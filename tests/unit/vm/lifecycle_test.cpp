@@ -444,7 +444,7 @@ TEST_F(vm_lifecycle, the_end_of_the_lease_is_no_failure_and_waits_for_the_next) 
   life_.exited({ended_by::lease, "the node's lease expired", "", false}, 210);
   EXPECT_EQ(life_.failures(), 0U);
   EXPECT_TRUE(life_.waits_for_lease());
-  EXPECT_THAT(life_.reason(), ::testing::HasSubstr("its node's lease ended"));
+  EXPECT_THAT(life_.reason(), ::testing::HasSubstr("its node's lease expired and no leader"));
   EXPECT_TRUE(life_.take_actions().empty());
   life_.lease(true, 300);
   EXPECT_EQ(life_.take_actions(), actions{action::start});

@@ -199,6 +199,18 @@ TEST(words, of_levels_0_and_1_stay_as_they_were_released) {
   for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
 }
 
+TEST(words, of_later_levels_may_be_plainer) {
+  const auto needs = [](const reason& lack) {
+    return say(because(make(reason::WOULD_NEED, {1}), lack));
+  };
+  EXPECT_EQ(needs(make(reason::MORE_VCPUS, {4, 2})),
+            "needs 4 more vcpus on node 1, which has 2 free");
+  EXPECT_EQ(needs(make(reason::MORE_VCPUS, {1, 0})),
+            "needs 1 more vcpu on node 1, which has 0 free");
+  EXPECT_EQ(say(make(reason::NODE_SILENT, {2})),
+            "node 2 is unreachable; this is the VM's last known state");
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
