@@ -65,7 +65,7 @@ tl::expected<endpoint, error> parse_endpoint(std::string_view text) {
   } else if (host.empty()) {
     return refuse(text, "there is no host");
   } else if (host.find(':') != std::string_view::npos) {
-    return refuse(text, "an IPv6 address stands in brackets");
+    return refuse(text, "an IPv6 address must be in brackets");
   } else if (!all_of(host, is_host_character)) {
     return refuse(text, "bad character in the host");
   }

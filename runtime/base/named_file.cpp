@@ -27,8 +27,9 @@ tl::expected<std::string, error> read_named_file(const std::string& path, std::s
     if (n == 0) return text;
     text.append(some.data(), static_cast<std::size_t>(n));
   }
-  return tl::unexpected(make_error(errc::too_large, "more than " + format_size(max_bytes) +
-                                                        " are in it: is it the right file?"));
+  return tl::unexpected(
+      make_error(errc::too_large,
+                 "it contains more than " + format_size(max_bytes) + ": is it the right file?"));
 }
 
 }  // namespace blixard

@@ -266,15 +266,15 @@ std::string program_result::reason() const {
   if (late_after > 0ms)
     ended = "it was killed after " + std::to_string(late_after / 1s) + " s: it took too long";
   else if (signal == SIGKILL)
-    ended = "somebody has killed it, or the host has no memory left";
+    ended = "it was killed, by another process or because the host ran out of memory";
   else if (signal != 0)
-    ended = "signal " + std::to_string(signal) + " has ended it";
+    ended = "signal " + std::to_string(signal) + " terminated it";
   const auto words = last_line();
   if (!ended.empty()) return words.empty() ? ended : ended + "; it said: " + words;
   if (!words.empty()) return words;
   return exit_code < 0
              ? "it could not be started"
-             : "it ended with exit code " + std::to_string(exit_code) + ", without a word";
+             : "it exited with code " + std::to_string(exit_code) + " and printed nothing";
 }
 
 std::string find_program(std::string_view name) {

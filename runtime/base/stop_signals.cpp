@@ -98,8 +98,8 @@ void stop_signals::run() {
 
   const bool again = told_again_in_time();
   if (ended_.load(std::memory_order_acquire)) return;
-  leaving_(again ? "asked again to stop: ending at once"
-                 : "stopping takes too long: ending at once");
+  leaving_(again ? "asked again to stop: exiting at once"
+                 : "stopping takes too long: exiting at once");
   ::_exit(0);
 }
 

@@ -55,14 +55,14 @@ TEST(program, is_killed_when_its_time_is_up) {
 
 TEST(program, that_has_failed_has_a_reason_also_without_a_word) {
   EXPECT_EQ(shell("echo first; echo no such table; exit 1").reason(), "no such table");
-  EXPECT_EQ(shell("exit 3").reason(), "it ended with exit code 3, without a word");
+  EXPECT_EQ(shell("exit 3").reason(), "it exited with code 3 and printed nothing");
   EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
             "it was killed after 1 s: it took too long");
   EXPECT_EQ(shell("echo half; exec sleep 1000", {.limit = 1s}).reason(),
             "it was killed after 1 s: it took too long; it said: half");
   EXPECT_EQ(shell("kill -KILL $$").reason(),
-            "somebody has killed it, or the host has no memory left");
-  EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 has ended it");
+            "it was killed, by another process or because the host ran out of memory");
+  EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 terminated it");
   EXPECT_EQ(run_program({"blixard-no-such-program"}).reason(), "it is not installed");
 }
 
