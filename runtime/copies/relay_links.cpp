@@ -174,13 +174,13 @@ void relay::connected(node_id copy, stamp told, std::uint64_t now_ms) {
 /// A copy that the cluster has for good, before the start.
 void relay::meet(peer& p, clock_ms now_ms) {
   if (!proves(*p.word, *decided_of(p.node))) {
-    p.why = "its disk is older than it was: put back from a backup?";
+    p.why = "its disk is older than expected: was it restored from a backup?";
     p.out_ms = now_ms;
   } else if (decision_.open) {
     return;  // the start takes it out
   } else if (p.word->is != own_.is || p.word->generation != own_.generation ||
              own_.is == stamp::word::returned) {
-    p.why = "its disk and the one here contradict each other";
+    p.why = "its copy of the disk conflicts with the local one";
     p.out_ms = now_ms;
   } else {
     p.ranges.is_equal();
@@ -262,7 +262,7 @@ std::string relay::silence_of(const peer& p, clock_ms now_ms) const {
   if (std::ranges::any_of(jobs_,
                           [&](const job& j) { return j.copy == p.node && is_stuck(j.since_ms); }))
     return "it does not finish copying";
-  if (late_until(p) <= now_ms) return "it is further behind than it may be";
+  if (late_until(p) <= now_ms) return "it lags further behind than allowed";
   if (!p.late.empty() && is_stuck(p.late_moved_ms)) return "it does not finish a write";
   if (p.is == standing::mode::in_step && settings_.lag_ms == 0 &&
       std::ranges::any_of(

@@ -63,8 +63,8 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
       if (p.word->is == stamp::word::whole)
         p.differs += static_cast<std::uint64_t>(std::popcount(differ));
       if (p.differs != 0)
-        p.why = "it differs from the disk here in " + std::to_string(p.differs) +
-                " places of 64 KiB, and gets what is here";
+        p.why = "it differs from the local disk in " + std::to_string(p.differs) +
+                " blocks of 64 KiB, which are overwritten with the local data";
       break;
     case action::kind::copy_ranges:
       p.ranges.unsynced.insert(j.ranges);

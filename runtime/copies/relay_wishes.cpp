@@ -92,7 +92,7 @@ std::optional<wish> relay::wish_before_start(const copy& own, clock_ms now_ms) {
   const bool unsure = decision_.open && decision_.opener == any_may_be_newest;
   if (unsure && !planted(copies_bug::first_is_newest)) {
     const auto outdone = is_outdone();
-    own_why_ = !outdone ? "the others may be newer, and have to be seen first" : "";
+    own_why_ = !outdone ? "the other copies may be newer and must be checked first" : "";
     if (!outdone) return {};
     if (*outdone) return gives_up;
   }
@@ -101,12 +101,14 @@ std::optional<wish> relay::wish_before_start(const copy& own, clock_ms now_ms) {
       return c.node != settings_.self && c.state == copy_state::in_sync;
     });
     if (!is_alone) return gives_up;
-    own_why_ = "its disk was being brought up to date and is a mixture, from which nothing starts";
+    own_why_ =
+        "its disk was only partly resynchronized and is inconsistent, so the VM cannot start from "
+        "it";
     return {};
   }
   // Where there is no other copy at all, there is nothing better.
   if (!proves(own_, own) && decision_.copies.size() > 1 && !planted(copies_bug::old_file_starts)) {
-    own_why_ = "its disk is older than it was: put back from a backup?";
+    own_why_ = "its disk is older than expected: was it restored from a backup?";
     if (!unsure) return gives_up;
     // None is newer. Where it says nothing of itself, a person has to say that it counts.
     own_why_ += " `vm start NAME --accept-loss` starts from it";

@@ -57,7 +57,8 @@ TEST(copies_catching_up, a_file_with_another_word_is_compared) {
   EXPECT_EQ(rig::ranges_of(done, kind::compare), 1'000U);
   EXPECT_TRUE(r.wants(change::rewrite, there));
   EXPECT_EQ(r->standings().back().why,
-            "it differs from the disk here in 32 places of 64 KiB, and gets what is here");
+            "it differs from the local disk in 32 blocks of 64 KiB, which are overwritten with the "
+            "local data");
   r.catch_up();
   ASSERT_TRUE(r.wants(change::in_sync, there));
   EXPECT_EQ(r->wanted()->differed, 32U) << "of which the VM's history tells";

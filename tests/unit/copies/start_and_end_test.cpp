@@ -82,7 +82,7 @@ TEST(copies_start, nothing_starts_from_a_mixture_also_where_there_is_no_other_co
   r.pass(60'000);
   r.work();
   EXPECT_FALSE(r->wanted());
-  EXPECT_THAT(r.why(here), ::testing::HasSubstr("mixture"));
+  EXPECT_THAT(r.why(here), ::testing::HasSubstr("partly resynchronized"));
   r.doubt();
   r.work();
   EXPECT_FALSE(r->wanted());
