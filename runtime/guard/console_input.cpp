@@ -36,10 +36,10 @@ tl::expected<void, error> type_into(const std::string& path, std::string_view te
   const ssize_t n = pipe ? ::write(pipe.get(), text.data(), text.size()) : -1;
   if (n >= 0) return {};
   if (errno == ENXIO || errno == ENOENT || errno == EPIPE)
-    return tl::unexpected(make_error(errc::invalid_state, "nothing reads what is typed there",
+    return tl::unexpected(make_error(errc::invalid_state, "the console does not accept input",
                                      "the VM does not run, or an earlier version has started it"));
   if (errno != EAGAIN) return tl::unexpected(system_error("cannot write to " + path));
-  auto busy = make_error(errc::overloaded, "the VM does not read what was typed before");
+  auto busy = make_error(errc::overloaded, "the VM has not read the earlier input yet");
   busy.retry_after_ms = 50;
   return tl::unexpected(std::move(busy));
 }

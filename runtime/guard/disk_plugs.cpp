@@ -94,7 +94,7 @@ void disk_plugs::plug(plugged_disk disk) {
       why_.clear();
       return disks_.push_back(kept->id);
     }
-    why_ = "QEMU does not take disk " + kept->name + ": " + failure;
+    why_ = "QEMU rejected disk " + kept->name + ": " + failure;
     run(std::make_shared<const steps>(going(kept->id)), 0, false,
         [this, id = kept->id](const std::string&) {
           std::ranges::replace(ports_, id, std::string{});
@@ -104,7 +104,7 @@ void disk_plugs::plug(plugged_disk disk) {
 
 void disk_plugs::unplug(const std::string& id, std::uint64_t now_ms) {
   if (std::ranges::find(ports_, id) == ports_.end()) {
-    why_ = "a disk that was not attached stays until its VM stops";
+    why_ = "a disk that is not hot-pluggable stays attached until its VM stops";
     return;
   }
   leaving_[id] = now_ms + let_go_within_ms;

@@ -336,7 +336,8 @@ void guard::follow_lease() {
     case lease_watch::step::stands:
       return freeze();
     case lease_watch::step::over:
-      return kill_vm(ended_by::lease, "the node's lease expired, and it is no member any more");
+      return kill_vm(ended_by::lease,
+                     "the node's lease expired, and the node is no longer a member");
   }
 }
 
@@ -357,11 +358,11 @@ void guard::freeze() {
   frozen_ = true;
   frozen_ms_ = now_ms();
   if (!freezer_.freeze())
-    return kill_vm(ended_by::lease, "the node's lease expired, and it did not stand still");
+    return kill_vm(ended_by::lease, "the node's lease expired, and the VM could not be frozen");
   if (disks_) disks_->freeze(true);
   state_.wish.clear();
   publish(false);
-  console_->note("stands still: this host is cut off from the cluster");
+  console_->note("frozen: this host is cut off from the cluster");
 }
 
 /// Nobody else does that: a guest that a person has paused, or that waits for copies of its disk,
@@ -374,7 +375,7 @@ void guard::go_on() {
     freezer_.thaw();
     if (!is_qemu()) pause_process(state_.phase == guard_phase::paused);
     if (disks_) disks_->freeze(false);
-    console_->note("goes on: this host has its lease again");
+    console_->note("resumed: this host has its lease again");
   }
   if (monitor_) monitor_->let_go(guard_monitor::cause::lease);
   if (disks_) on_disks();
@@ -510,7 +511,8 @@ void guard::conclude() {
   // A QEMU that has a monitor does not hear signals.
   if (state_.by == ended_by::itself && !monitor_) await_signal();
   ::waitpid(static_cast<pid_t>(state_.pid), nullptr, 0);
-  if (!kill_all_children(orphan_deadline_ms)) complain("processes of the VM do not die");
+  if (!kill_all_children(orphan_deadline_ms))
+    complain("some processes of the VM could not be killed");
   drain(output_, *console_, 64 * limits::MiB);
   drain(error_out_, *errors_, limits::MiB);
   close_disks();

@@ -173,7 +173,7 @@ tl::expected<lease_page, error> lease_page::open_readonly(const std::string& pat
   if (!fd) return tl::unexpected(system_error("cannot open " + path));
   struct stat info {};
   if (::fstat(fd.get(), &info) != 0 || info.st_size < static_cast<off_t>(page_bytes))
-    return tl::unexpected(make_error(errc::internal, path + " is no lease page"));
+    return tl::unexpected(make_error(errc::internal, path + " is not a lease page"));
   auto memory = map_page(fd.get(), path, false);
   if (!memory) return tl::unexpected(memory.error());
   return lease_page{*memory, boot_id_hash(), false};

@@ -30,7 +30,8 @@ void guard_monitor::ask(std::string_view command, std::string_view arguments, in
   const auto id = ++last_question_;
   const std::string line = encode_qmp(command, id, arguments);
   if (!fd_ || !send_with_files(fd_.get(), line, {&file, file < 0 ? 0U : 1U}))
-    return done(tl::unexpected(make_error(errc::connection_lost, "QEMU does not listen")));
+    return done(
+        tl::unexpected(make_error(errc::connection_lost, "there is no connection to QEMU")));
   asked_.emplace(id, std::move(done));
 }
 

@@ -107,9 +107,9 @@ run_state_meaning meaning_of(std::string_view status) noexcept {
       row{"prelaunch", {run_state::paused, ""}},
       row{"postmigrate", {run_state::paused, ""}},
       row{"io-error", {run_state::stalled, "the guest's disk has an error"}},
-      row{"internal-error", {run_state::broken, "QEMU cannot go on (internal-error)"}},
+      row{"internal-error", {run_state::broken, "QEMU cannot continue (internal-error)"}},
       row{"guest-panicked", {run_state::broken, "the guest's kernel panicked"}},
-      row{"watchdog", {run_state::broken, "the guest did not serve its watchdog"}},
+      row{"watchdog", {run_state::broken, "the guest's watchdog expired"}},
   };
   for (const auto& r : rows)
     if (r.status == status) return r.meaning;

@@ -37,7 +37,7 @@ T whole(const json& j, const char* key, T otherwise) {
   if (at->is_number_integer() && !at->is_number_unsigned() &&
       std::in_range<T>(at->get<std::int64_t>()))
     return at->get<T>();
-  throw std::out_of_range(std::string(key) + " is not a number that can be");
+  throw std::out_of_range(std::string(key) + " is not a number in the allowed range");
 }
 
 json json_of(const copied_disks& c) {

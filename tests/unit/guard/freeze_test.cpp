@@ -112,7 +112,7 @@ TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with
   EXPECT_FALSE(guard.state().frozen);
   ASSERT_TRUE(eventually([&] { return stands_still(vm) && stands_still(child); }));
   EXPECT_TRUE(guard.state().frozen);
-  EXPECT_TRUE(guard.prints("stands still: this host is cut off from the cluster"));
+  EXPECT_TRUE(guard.prints("frozen: this host is cut off from the cluster"));
   extend(for_long);
   ASSERT_TRUE(eventually([&] { return !stands_still(vm) && !stands_still(child); }));
   EXPECT_TRUE(eventually([&] { return !guard.state().frozen; }));
@@ -129,7 +129,7 @@ TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_
   const auto vm = guard.state().pid;
   guard.say("stop");
   ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
-  ASSERT_TRUE(guard.prints("stands still"));
+  ASSERT_TRUE(guard.prints("frozen: "));
   extend(1500 * ms);
   ASSERT_TRUE(eventually([&] { return !guard.state().frozen; }));
   EXPECT_TRUE(stands_still(vm));
@@ -155,7 +155,7 @@ TEST_F(guard_with_lease, what_nobody_will_come_back_for_ends) {
     extend(800 * ms);
     std::filesystem::create_directories(dir_ / what);
     lone_guard guard{dir_ / what, plan("exec sleep 1000")};
-    ASSERT_TRUE(guard.prints("stands still")) << what;
+    ASSERT_TRUE(guard.prints("frozen: ")) << what;
     happens(guard);
     const auto end = guard.end();
     EXPECT_EQ(end.by, ended_by::lease) << what;
