@@ -65,9 +65,10 @@ result<identity> stored_owner(file_system& fs, const std::string& dir) {
   if (!found)
     return fail(storage_errc::corrupt, file + " is damaged: it does not say whose data this is");
   if (found->format > format_version)
-    return fail(storage_errc::too_new,
-                file + " has format " + std::to_string(found->format) + ", this program knows " +
-                    std::to_string(format_version) + "; use the newer program");
+    return fail(storage_errc::too_new, file + " has format " + std::to_string(found->format) +
+                                           ", but this version supports only " +
+                                           std::to_string(format_version) +
+                                           "; use a newer version");
   return found->owner;
 }
 

@@ -176,7 +176,7 @@ class walker {
       if (auto done = judge_end(i); !done) return tl::unexpected(done.error());
     }
     if (!out_.corrupt && out_.end < log_.durable)
-      complain("the log ends before what is known to have been durable");
+      complain("the log ends before entries that are known to have been synced to disk");
     if (out_.corrupt && listener_.behind) {
       if (auto done = tell_what_is_behind(); !done) return tl::unexpected(done.error());
     }
@@ -206,7 +206,7 @@ class walker {
         return fail(storage_errc::too_new, dir_ + "/" + name + " has a newer format");
       if (one.header.state == segment_state::valid && one.header.head.node != log_.node)
         return fail(storage_errc::other_owner,
-                    dir_ + "/" + name + " is of node " + to_string(one.header.head.node));
+                    dir_ + "/" + name + " belongs to node " + to_string(one.header.head.node));
       files_.push_back(std::move(one));
     }
     return {};
@@ -236,7 +236,7 @@ class walker {
       if (!*good) break;
     }
     if (next == nullptr || out_.corrupt) return false;
-    if (next->end != out_.end) complain("a record is unreadable; the log goes on behind it");
+    if (next->end != out_.end) complain("a record is unreadable; the log continues after it");
     return !out_.corrupt;
   }
 
@@ -288,8 +288,9 @@ class walker {
       const bool in_log = !out_.live.empty() && out_.live.back().sequence == f.sequence;
       if (!in_log) (rest.end != 0 ? out_.junk : out_.spares).push_back(f.sequence);
     }
-    if (later_write) complain("a record is unreadable; what was written after it is there");
-    if (!later_write && unreadable) complain("the disk cannot read what lies here or behind it");
+    if (later_write) complain("a record is unreadable; later records exist");
+    if (!later_write && unreadable)
+      complain("the disk cannot read the data at or after this position");
     return {};
   }
 

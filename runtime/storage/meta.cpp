@@ -98,7 +98,8 @@ result<loaded_meta> meta_file::load(file_system& fs, const std::string& dir, nod
       continue;
     }
     if (c->format > meta_format)
-      return fail(storage_errc::too_new, dir + "/meta has a newer format than this program knows");
+      return fail(storage_errc::too_new,
+                  dir + "/meta has a newer format than this version supports");
     if (c->version < found.version) continue;
     found.version = c->version;
     found.copied = differ(c->file, here);

@@ -71,7 +71,7 @@ result<slice> unpack(const slice& data) {
   if (!is_packed(data)) return data;
   const auto raw = raw_size(data);
   if (raw > limits::snapshot_max_bytes)
-    return fail(storage_errc::corrupt, "a packed snapshot is larger than any may be");
+    return fail(storage_errc::corrupt, "a packed snapshot exceeds the maximum size");
   auto out = buffer::make(std::max<std::uint64_t>(raw, 1));
   const auto size = ZSTD_decompressDCtx(lent_decompressor{}.get(), out->data(), raw,
                                         data.data() + head_bytes, data.size() - head_bytes);

@@ -291,10 +291,10 @@ result<const char*> why_no_snapshot(file_system& fs, const std::string& path) {
   const auto got = (*opened)->pread(first, 0);
   if (!got) return tl::unexpected(got.error());
   if (*got < first.size() || get<std::uint64_t>(first.data()) != snapshot_magic)
-    return "it does not begin as a snapshot does";
+    return "it does not start with a snapshot header";
   const auto size = (*opened)->size();
   if (!size) return tl::unexpected(size.error());
-  return *size > file_max_bytes ? "it is larger than any snapshot" : nullptr;
+  return *size > file_max_bytes ? "it exceeds the maximum size of a snapshot" : nullptr;
 }
 
 }  // namespace
@@ -310,14 +310,14 @@ result<blixard::snapshot> read_snapshot(file_system& fs, const std::string& path
   if (!content) return tl::unexpected(content.error());
   std::size_t head = 0;
   auto snap = decode_header(*content, head);
-  if (!snap) return damaged("its head is not whole");
+  if (!snap) return damaged("its header is incomplete or damaged");
   if (get<std::uint32_t>(content->data() + 12) > snapshot_format)
-    return fail(storage_errc::too_new, path + " has a newer format than this program knows");
+    return fail(storage_errc::too_new, path + " has a newer format than this version supports");
   const auto rest = std::span{*content}.subspan(head);
   const auto crc = get<std::uint32_t>(content->data() + 8);
   const auto raw = walk_blocks(rest, crc, {});
   if (!raw) return damaged(raw.error());
-  if (*raw > UINT32_MAX) return damaged("it is larger than any snapshot");
+  if (*raw > UINT32_MAX) return damaged("it exceeds the maximum size of a snapshot");
   auto data = buffer::make(*raw);
   std::size_t filled = 0;
   const auto unpack = [&](const block_view& b) {

@@ -112,7 +112,8 @@ result<findings> look(file_system& fs, const place& at, snapshots& snaps) {
   f.found.truncated_bytes = f.walk.torn_bytes;
   const bool has_data = !f.walk.live.empty() || !f.snaps.newest.empty();
   if (at.fresh && has_data)
-    return fail(storage_errc::corrupt, at.dir + " holds data, but no node.json says whose");
+    return fail(storage_errc::corrupt,
+                at.dir + " holds data, but no node.json that says which node it belongs to");
   if (!at.fresh && f.meta.missing)
     complain(f, "meta", "the file with term and vote is missing", false);
   f.file_tail_index = f.log.last_index();

@@ -131,7 +131,8 @@ class inspector {
         },
         [&](const seen_record& r) {
           seen.behind.push_back(info_of(r));
-          seen.behind.back().note = "behind the damage: no part of the log until that is repaired";
+          seen.behind.back().note =
+              "after the damage: not part of the log until the damage is repaired";
         }};
     auto walk = walk_log(fs_, dir_ + "/wal", {node, meta.salt, meta.durable}, listener);
     if (!walk) return tl::unexpected(walk.error());
@@ -179,7 +180,7 @@ class inspector {
            {},
            "tail",
            true,
-           "never acknowledged; a start cuts it"});
+           "never acknowledged; the next start truncates it"});
     }
   }
 

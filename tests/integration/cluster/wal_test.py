@@ -103,7 +103,7 @@ class Wal(Case):
         self.assertNotIn(victim["index"], seen)
         self.assertEqual(seen[victim["index"] - 1], "")
         for behind in versions[21:]:
-            self.assertIn("behind the damage", seen[behind])
+            self.assertIn("after the damage", seen[behind])
         with self.assertRaises(Exited) as exited:
             node.start()
         self.assertEqual((exited.exception.code, exited.exception.fatal["code"]), (10, 10))

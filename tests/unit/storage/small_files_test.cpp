@@ -42,7 +42,7 @@ TEST(snapshot_file, is_known_by_its_first_bytes_before_it_is_read) {
   std::filesystem::remove(name);
   ASSERT_FALSE(none);
   EXPECT_EQ(none.error().code, storage_errc::corrupt);
-  EXPECT_NE(none.error().message.find("does not begin as a snapshot"), std::string::npos);
+  EXPECT_NE(none.error().message.find("does not start with a snapshot header"), std::string::npos);
 }
 
 class small_files : public testing::Test {
@@ -154,9 +154,9 @@ TEST(snapshot_file, anywhere_says_why_it_is_not_whole) {
   EXPECT_EQ(why(all / 2, all), "away/bad is damaged: it ends too early");
   EXPECT_EQ(why(all - 1, all), "away/bad is damaged: it ends too early");
   EXPECT_EQ(why(all, all / 2), "away/bad is damaged: its content is not what was written");
-  EXPECT_EQ(why(all, 30), "away/bad is damaged: its head is not whole");
-  EXPECT_EQ(why(all, 0), "away/bad is damaged: it does not begin as a snapshot does");
-  EXPECT_EQ(why(0, 0), "away/bad is damaged: it does not begin as a snapshot does");
+  EXPECT_EQ(why(all, 30), "away/bad is damaged: its header is incomplete or damaged");
+  EXPECT_EQ(why(all, 0), "away/bad is damaged: it does not start with a snapshot header");
+  EXPECT_EQ(why(0, 0), "away/bad is damaged: it does not start with a snapshot header");
 }
 
 TEST_F(small_files, an_older_snapshot_under_the_name_of_a_newer_is_seen) {
