@@ -111,7 +111,7 @@ std::string guest_refuses_kvm(const std::string& binary) {
                               "console=ttyS0 panic=1"},
                              {.limit = std::chrono::seconds{5}, .enough = "Linux version"});
   if (r.output.find("Linux version") != std::string::npos) return {};
-  return "KVM runs a test machine, but no Linux";
+  return "KVM runs a test machine, but cannot boot Linux";
 }
 
 std::string why_not_kvm(const std::string& binary) {

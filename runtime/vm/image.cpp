@@ -31,7 +31,7 @@ struct signature {
   const char* remedy;
   std::string_view suffix = {};
 };
-constexpr const char* convert = "qemu-img convert -O qcow2 %F %N makes an image of it";
+constexpr const char* convert = "qemu-img convert -O qcow2 %F %N converts it to an image";
 constexpr std::array signatures{
     signature{0, "KDMV"sv, "a VMware disk (vmdk)", convert},
     signature{0, "COWD"sv, "a VMware disk (vmdk)", convert},
@@ -53,7 +53,7 @@ constexpr std::array signatures{
     signature{0, "PK\x03\x04"sv, "a zip archive", "unzip %F unpacks it"},
     signature{0, "7z\xbc\xaf\x27\x1c"sv, "a 7-Zip archive", "7z x %F unpacks it"},
     signature{257, "ustar"sv, "a tar archive (an OVA is one)",
-              "tar -xf %F unpacks it, and qemu-img convert makes an image of what is in it"},
+              "tar -xf %F unpacks it, and qemu-img convert turns its contents into an image"},
 };
 
 /// As a shell takes it for one word.
@@ -150,7 +150,7 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
   struct stat info {};
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error("disk image " + path));
   if (info.st_size == 0)
-    return not_an_image(path, "empty", "truncate -s 10G %F makes an empty disk of 10 GiB of it");
+    return not_an_image(path, "empty", "truncate -s 10G %F turns it into an empty disk of 10 GiB");
   const auto head = read_file(path, head_bytes);
   if (!head) return tl::unexpected(head.error());
   if (is_qcow2(*head)) return "qcow2";
@@ -185,11 +185,11 @@ tl::expected<void, error> check_named_files(const std::string& path,
                        "disk image " + image + " makes QEMU open another file, '" + name +
                            "', which is not named for this VM",
                        "qemu-img convert -O qcow2 " + shell_word(path) + " " +
-                           shell_word(path + ".whole") + " makes one file of both"));
+                           shell_word(path + ".whole") + " merges both into one file"));
     image = resolve(image, names->front());
   }
   return tl::unexpected(
-      make_error(errc::unsupported, "disk image " + path + " has too many files behind it"));
+      make_error(errc::unsupported, "disk image " + path + " has too many backing files"));
 }
 
 }  // namespace blixard::vm

@@ -86,7 +86,7 @@ bool disk_changes::let_go() {
     if (!disk.leaves || !contains(vm_.state.disks, disk.id)) continue;
     all_gone = false;
     if (!contains(vm_.state.ports, disk.id)) {
-      reason_ = "disk " + disk.name + " goes " + next_time;
+      reason_ = "disk " + disk.name + " is detached " + next_time;
       continue;
     }
     reason_ = vm_.state.disks_reason;
@@ -98,7 +98,8 @@ bool disk_changes::let_go() {
 void disk_changes::change() {
   const auto free = std::ranges::count(vm_.state.ports, std::string{});
   if (vm_.wanted->joining_size() > free) {
-    reason_ = "its QEMU has no free port for another disk, which comes " + std::string{next_time};
+    reason_ = "its QEMU has no free port for another disk; the disk is attached " +
+              std::string{next_time};
     step_ = step::done;
     return;
   }

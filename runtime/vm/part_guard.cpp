@@ -43,7 +43,7 @@ void guard_line::adopt() {
   if (!vm_.state.wish.empty()) wish_ms_ = vm_.now_ms;  // who heard of it may not have passed it on
   auto control = connect_unix(vm_.directory, name_of::socket);
   if (control) return watch_control(std::move(*control));
-  vm_.log("warn", "its guard is gone, ending what is left of it");
+  vm_.log("warn", "its guard is gone, killing its remaining processes");
   on_end();
 }
 

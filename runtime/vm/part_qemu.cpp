@@ -14,8 +14,7 @@ constexpr std::uint64_t status_every_ms = 100;      // however often the guest c
 constexpr std::uint64_t status_again_ms = 5000;     // while QEMU is on its way to another state
 constexpr std::uint64_t status_after_word_ms = 50;  // a guard has passed it on by then
 constexpr std::uint64_t standstill_ms = 300;        // longer than a guard's word takes
-constexpr const char* disk_full_text =
-    "host disk full: the guest stands still until there is space";
+constexpr const char* disk_full_text = "host disk full: the guest is paused until there is space";
 
 void ignore(const qmp_client::answer& /*unused*/) {}
 
@@ -158,7 +157,7 @@ void qemu_line::on_status(const std::string& status) {
     case run_state::busy:
       // A guest that has shut down takes its QEMU with it, as a rule before the next question.
       if (status == "shutdown" && std::exchange(was_ending_, true))
-        vm_.life.broken("QEMU does not end, though its guest has shut down", vm_.now_ms);
+        vm_.life.broken("QEMU does not exit, though its guest has shut down", vm_.now_ms);
       else
         status_ms_ = vm_.now_ms + status_again_ms;
       return;
@@ -222,7 +221,7 @@ void qemu_line::on_qmp_event(const qmp_message& m) {
 void qemu_line::execute(const char* command, const std::string& arguments,
                         qmp_client::answer_handler done) {
   if (is_ready()) return qmp_->execute(command, std::move(done), vm_.now_ms, arguments);
-  done(tl::unexpected(make_error(errc::connection_lost, "its QEMU has ended")));
+  done(tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited")));
 }
 
 void qemu_line::press_power_button() {

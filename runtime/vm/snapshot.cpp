@@ -240,7 +240,8 @@ void disk_snapshot::look_at_guest() {
     if (stage_ != stage::settling) return;
     if (a && json_text(*a, "status") == "paused") return take();
     if (a && guest_.now_ms() < hold_until_ms_) return;
-    fail(a ? make_error(errc::unavailable, "its guest cannot be stopped for a moment") : a.error());
+    fail(a ? make_error(errc::unavailable, "its guest could not be paused for the snapshot")
+           : a.error());
   });
 }
 
@@ -306,7 +307,7 @@ void disk_snapshot::look() {
       sum.total += one.total;
     }
     if (order_.progress && !order_.progress(sum.done, sum.total))
-      return fail(make_error(errc::cancelled, "the snapshot was given up"));
+      return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
     if (sum.concluded) end();
   });
 }

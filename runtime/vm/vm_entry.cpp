@@ -68,7 +68,9 @@ void vm_entry::judge(std::uint64_t placed, std::uint64_t now_ms) {
   begin(now_ms);
   if (!vm_.lives() || (placed != 0 && vm_.plan.placed == placed)) return;
   stranger_ = true;
-  vm_.log("warn", "it was given to another node meanwhile: what is left of it here ends");
+  vm_.log(
+      "warn",
+      "it was assigned to another node in the meantime: stopping what remains of it on this node");
   if (vm_.life.now() == condition::stopping) guard_.kill();
   vm_.life.replace(vm_.now_ms);
   pump();
@@ -117,7 +119,7 @@ void vm_entry::disks_are(const disks_made& news, std::uint64_t now_ms) {
 void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
   begin(now_ms);
   const char* busy = "";
-  if (vm_.is_up() && disks_.is_under_way()) busy = "is getting other disks";
+  if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
   if (start_.is_under_way()) busy = "is starting";
   snapshots_.take(std::move(order), busy);
 }

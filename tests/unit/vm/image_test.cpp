@@ -95,7 +95,7 @@ TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
         const auto refused = find_image_format(odd);
         ASSERT_FALSE(refused) << odd;
         const auto hint = refused.error().hint;
-        const auto command = hint.substr(0, hint.rfind(is_packed ? " unpacks" : " makes"));
+        const auto command = hint.substr(0, hint.rfind(is_packed ? " unpacks" : " converts"));
         EXPECT_TRUE(run(command)) << command;
         int images = 0;
         for (const auto& there : std::filesystem::directory_iterator{dir_.path()})

@@ -66,7 +66,7 @@ TEST_F(run_states, a_guest_whose_host_disk_is_full_is_not_running_and_goes_on_on
   supervisor_->set_desired(guest("full"));
   const auto stands = reports_.wait_phase(pb::PHASE_PAUSED);
   EXPECT_EQ(reports_.at(stands).reason(),
-            "host disk full: the guest stands still until there is space");
+            "host disk full: the guest is paused until there is space");
   // An adopted one has missed the event.
   begin();
   supervisor_->set_desired(guest("full"));
@@ -79,7 +79,7 @@ TEST_F(run_states, a_guest_whose_host_disk_is_full_is_not_running_and_goes_on_on
 }
 
 TEST_F(run_states, a_state_that_no_guest_comes_back_from_is_a_failure) {
-  for (const auto& [state, why] : {std::pair{"internal-error", "QEMU cannot go on"},
+  for (const auto& [state, why] : {std::pair{"internal-error", "QEMU cannot continue"},
                                    std::pair{"guest-panicked", "the guest's kernel panicked"}}) {
     SCOPED_TRACE(state);
     const auto from = reports_.size();
