@@ -115,7 +115,8 @@ tl::expected<void, error> keeper::turn() {
   if (!any_open_ && now >= began_ + patience_.open_within && clerk_jobs_ == 0)
     return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
   if (stream_->is_half() && now >= heard_ + patience_.whole_within)
-    return tl::unexpected(make_error(errc::timeout, "half a message, and no more"));
+    return tl::unexpected(
+        make_error(errc::timeout, "the rest of a message did not arrive in time"));
   if ((syncing_ || clerk_jobs_ > 0) && now >= silent_since() + alive_every &&
       stream_->queued_bytes() == 0)
     stream_->send({.what = verb::alive});
@@ -161,7 +162,7 @@ tl::expected<void, error> keeper::serve(const message_stream::received& m) {
     case verb::alive:
       break;
   }
-  return refuse("that is no request");
+  return refuse("the message is not a request");
 }
 
 void keeper::reply(message m, const tl::expected<void, error>& outcome) {
@@ -243,7 +244,7 @@ tl::expected<void, error> keeper::give_clerk(const message_stream::received& m) 
   if (m.head.what == verb::open) {
     const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
     if (m.head.disk >= disks_max || disks_[m.head.disk] || body.size() < uuid_bytes)
-      return refuse("a disk cannot be opened like that");
+      return refuse("the request to open a disk is invalid");
     job.uuid = uuid_text(body.substr(0, uuid_bytes));
     job.text = body.substr(uuid_bytes);
   }
@@ -286,7 +287,7 @@ tl::expected<void, error> keeper::look_at(const clerk_job& job, result& to) {
   const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
   if (auto ok = check_place(m, m.length, file); !ok) return ok;
   if (m.what == verb::read) {
-    if (m.length > body_max_bytes) return refuse("too much at once");
+    if (m.length > body_max_bytes) return refuse("the read is too large");
     auto bytes = buffer::make(m.length);
     if (auto ok = read_at(file->fd(), m.offset, {bytes->data(), m.length}); !ok) return ok;
     const auto* begin = bytes->data();

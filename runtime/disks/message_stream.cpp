@@ -159,12 +159,13 @@ tl::expected<std::optional<message_stream::received>, error> message_stream::nex
   if (bytes.size() < header_bytes) return std::nullopt;
   const auto e = decode(bytes);
   if (!e)
-    return tl::unexpected(make_error(errc::unavailable, "what came in is damaged, or no message"));
+    return tl::unexpected(
+        make_error(errc::unavailable, "the received data is damaged or is not a message"));
   wanted_ = header_bytes + e->body_bytes;
   if (bytes.size() < wanted_) return std::nullopt;
   const auto body = bytes.subspan(header_bytes, e->body_bytes);
   if (crc_of(body) != e->body_crc)
-    return tl::unexpected(make_error(errc::unavailable, "what came in is damaged"));
+    return tl::unexpected(make_error(errc::unavailable, "the received data is damaged"));
   begin_ += std::exchange(wanted_, 0);
   return received{e->head, body};
 }

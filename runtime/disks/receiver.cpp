@@ -26,7 +26,7 @@ void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
   if (keepers_.size() >= settings_.connections_max) {
     message_stream to{std::move(stream)};
     to.send({.what = verb::open, .result = errc::overloaded},
-            slice::copy_of("this node keeps copies for too many others"));
+            slice::copy_of("this node keeps copies for too many other nodes"));
     (void)to.flush();
     return;
   }
@@ -34,7 +34,8 @@ void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
   keepers_.push_back(
       std::make_unique<keeper>(owner, settings_.data_dir, settings_.each, from, std::move(stream)));
   if (keepers_.back()->start()) return;
-  settings_.note("node " + to_string(from) + " cannot write to copies here: no thread for it");
+  settings_.note("node " + to_string(from) +
+                 " cannot write to copies on this node: a thread could not be started");
   keepers_.pop_back();
 }
 
@@ -68,7 +69,7 @@ tl::expected<void, error> receiver::claim(keeper& by, const std::string& uuid,
       return tl::unexpected(make_error(errc::conflict, "a newer writer has the copy"));
     if (!await_end(lock, uuid, &by) || by.is_ending())
       return tl::unexpected(
-          make_error(errc::unavailable, "an earlier writer's last write does not end"));
+          make_error(errc::unavailable, "an earlier writer's last write has not finished"));
   }
   writers_[uuid] = {&by, generation};
   return {};
@@ -78,8 +79,9 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
   std::unique_lock lock{mutex_};
   while (writers_.contains(uuid))
     if (!await_end(lock, uuid, nullptr))
-      return tl::unexpected(make_error(errc::unavailable, "the last write to disk " + uuid +
-                                                              " does not end: is its disk well?"));
+      return tl::unexpected(make_error(
+          errc::unavailable,
+          "the last write to disk " + uuid + " has not finished: is the host's disk healthy?"));
   // With mutex_ held: nobody can come in between.
   const auto folder = folder_of(settings_.data_dir, uuid);
   if (auto made = make_folder(folder); !made) return tl::unexpected(made.error());
@@ -88,7 +90,7 @@ tl::expected<unique_fd, error> receiver::release(const std::string& uuid) {
 
 void receiver::ended(keeper& k, const error& why) {
   settings_.note("node " + to_string(k.writer()) +
-                 " writes to no copy here any more: " + why.message);
+                 " has stopped writing to copies on this node: " + why.message);
   const std::scoped_lock lock{mutex_};
   std::erase_if(writers_, [&k](const auto& w) { return w.second.by == &k; });
   const auto at = std::ranges::find(keepers_, &k, &std::unique_ptr<keeper>::get);

@@ -77,7 +77,7 @@ tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk
       return tl::unexpected(system_error("cannot open " + path));
     const auto id = uuid_of(disk.folder.substr(disk.folder.rfind('/') + 1));
     if (id.empty() || info.st_size == 0)
-      return tl::unexpected(make_error(errc::invalid_argument, path + " is no disk"));
+      return tl::unexpected(make_error(errc::invalid_argument, path + " is not a disk"));
     const auto bytes = static_cast<std::uint64_t>(info.st_size);
     where.add(bytes);
     facts.push_back({id, bytes, disk.unstamped});

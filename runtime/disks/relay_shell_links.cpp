@@ -257,7 +257,8 @@ void relay_shell::start_job(const action& a) {
                 .length = told_with(a.mark)});
   }
   j.done_here = !is_own && j.left == 1 && a.what != action::kind::compare;
-  if (!j.done_here && !helper_->post(here)) return fail(a.copy, "no thread to read the disk here");
+  if (!j.done_here && !helper_->post(here))
+    return fail(a.copy, "no thread is available to read the local disk");
   jobs_.push_back(std::move(j));
 }
 
@@ -269,7 +270,7 @@ void relay_shell::on_job(way& w, const message_stream::received& m) {
     const auto first = (m.head.op >> first_shift) & 0xFFFF;
     if (m.body.size() != ranges_in(m.head.length) * checksum_bytes ||
         first + ranges_in(m.head.length) > j->there.size())
-      return fail(w.node, "its checksums are not what was asked for");
+      return fail(w.node, "its checksums do not match the request");
     std::memcpy(j->there.data() + first, m.body.data(), m.body.size());
   }
   --j->left;
@@ -288,7 +289,7 @@ void relay_shell::hear_helper() {
     if (r.failure) {
       const auto copy = j->copy;
       std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
-      fail(copy, (copy == who_.self ? "" : "the disk here: ") + r.failure->message);
+      fail(copy, (copy == who_.self ? "" : "the local disk: ") + r.failure->message);
       continue;
     }
     j->done_here = true;

@@ -228,7 +228,7 @@ tl::expected<void, error> resting_copies::copy(const task& t) {
     if (const auto made = copy_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
       return tl::unexpected(made.error());
   const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
-  if (!data && errno == ENOENT) return refuse(t, "the disk is not here any more");
+  if (!data && errno == ENOENT) return refuse(t, "the disk is no longer on this node");
   struct stat info {};
   if (!data || ::fstat(data.get(), &info) != 0)
     return tl::unexpected(system_error("cannot open " + path));
