@@ -38,8 +38,8 @@ inline constexpr unsigned generation_bits = 24;
 
 /// Of two such clusters. Nobody but a person knows which of them is wanted.
 inline constexpr const char* how_to_come_over =
-    "one was made of what was left of the other, or of its backup, and only one is to go on. Stop "
-    "the nodes of the other one, delete all but disks and vms from their data directories, and "
-    "start them with --join HOST:PORT of a member of the one that goes on";
+    "one was recovered or restored from the other, and only one may run. Choose the one to keep. "
+    "Stop the nodes of the other one, delete all but disks and vms from their data directories, "
+    "and start them with --join HOST:PORT of a member of the one that you keep";
 
 }  // namespace blixard

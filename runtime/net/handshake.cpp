@@ -30,10 +30,10 @@ std::optional<error> judge_level(const hello& theirs, const local_identity& us) 
   if (theirs.role == peer_role::client || theirs.chan == channel::disk) return std::nullopt;
   if (theirs.level >= us.level) return std::nullopt;
   return make_error(errc::unsupported,
-                    "the program of node " + to_string(theirs.node) + " knows the rules of level " +
-                        std::to_string(theirs.level) + ", the cluster follows those of level " +
+                    "the version on node " + to_string(theirs.node) + " supports level " +
+                        std::to_string(theirs.level) + ", but the cluster is at level " +
                         std::to_string(us.level),
-                    "start the newer program there, as on the other members");
+                    "update Blixard on that node to the version of the other members");
 }
 
 }  // namespace
@@ -118,7 +118,7 @@ std::optional<error> judge_listener(const hello& theirs, const local_identity& u
   if (meant && theirs.node != meant)
     return make_error(errc::not_found,
                       "node " + to_string(theirs.node) + " answered where node " +
-                          to_string(meant) + " was meant",
+                          to_string(meant) + " was expected",
                       "check which address belongs to which node");
   return judge_level(theirs, us);
 }
@@ -128,7 +128,7 @@ std::optional<error> judge_certificate(const hello& theirs, const certified& by)
   if (by.as == certified::role::node && by.node == theirs.node) return std::nullopt;
   return make_error(
       errc::permission_denied,
-      "the certificate of " + to_string(by) + " does not speak for node " + to_string(theirs.node),
+      "the certificate of " + to_string(by) + " is not valid for node " + to_string(theirs.node),
       "every node needs a certificate of its own: URI:blixard://node/ID");
 }
 

@@ -164,11 +164,11 @@ void session::on_half_closed(connection&) {
 void session::on_tls_spoken(connection&) {
   if (info_.outgoing) return conn_.close(close_reason::bad_handshake);
   const auto why =
-      make_error(errc::unauthenticated, "it speaks TLS, and this node without it",
+      make_error(errc::unauthenticated, "it uses TLS, but this node does not",
                  "all nodes and clients of a cluster need --tls-ca, --tls-cert and --tls-key, or "
                  "none");
   note_tls_failure(tls_failure::plaintext, why);
-  refuse(make_error(errc::unauthenticated, "this node speaks without TLS"));
+  refuse(make_error(errc::unauthenticated, "this node does not use TLS"));
 }
 
 void session::on_dirty(connection&) { owner_.on_dirty(*this); }

@@ -43,7 +43,7 @@ struct stack_free {
 };
 using stack_ptr = std::unique_ptr<STACK_OF(X509), stack_free>;
 
-constexpr const char* make_new = "make a new one (`blixard certs` does for a try-out)";
+constexpr const char* make_new = "make a new one (`blixard certs` makes certificates for testing)";
 
 tl::unexpected<error> refuse(std::string message, std::string hint = {},
                              errc code = errc::invalid_argument) {
@@ -130,9 +130,9 @@ tl::expected<void, error> check_chain(const tls_files& files, X509_STORE* store,
   if (why == X509_V_ERR_CERT_HAS_EXPIRED)
     return refuse("tls-ca: the authority in " + files.ca + " has expired", make_new,
                   errc::unauthenticated);
-  return refuse("tls-cert: " + files.cert + " is no certificate of the authority in " + files.ca +
-                    " for this use: " + X509_verify_cert_error_string(why),
-                "all nodes and clients of a cluster need certificates of one authority",
+  return refuse("tls-cert: " + files.cert + " is not a valid certificate from the authority in " +
+                    files.ca + " for this use: " + X509_verify_cert_error_string(why),
+                "all nodes and clients of a cluster need certificates from the same authority",
                 errc::unauthenticated);
 }
 
@@ -140,7 +140,7 @@ tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
                                               std::optional<node_id> self) {
   const auto who = identity_of(own);
   if (!who)
-    return refuse("tls-cert: " + files.cert + " does not say whose it is",
+    return refuse("tls-cert: " + files.cert + " does not name a node or a client",
                   "its subject alternative name must be one URI:blixard://node/ID or "
                   "URI:blixard://client/NAME",
                   errc::unauthenticated);
@@ -197,7 +197,7 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   auto* first = own->front().get();
   if (X509_check_private_key(first, key->get()) != 1)
     return refuse("tls-key: " + files.key + " is not the key of the certificate in " + files.cert,
-                  "they are made together: take both from one place");
+                  "use the key that was generated with this certificate");
   if (auto ok = check_dates(first, "tls-cert: the certificate in " + files.cert); !ok)
     return tl::unexpected(ok.error());
   const auto who = check_identity(files, first, self);
@@ -265,8 +265,8 @@ void tls_credentials::renew(std::uint64_t now_ns) {
   const bool is_node = identity_.as == certified::role::node;
   auto fresh = read(files_, is_node ? std::optional{identity_.node} : std::nullopt);
   if (fresh && fresh->identity != identity_)
-    fresh = refuse("tls-cert: " + files_.cert + " is of " + to_string(fresh->identity) +
-                   " now, not of " + to_string(identity_));
+    fresh = refuse("tls-cert: " + files_.cert + " belongs to " + to_string(fresh->identity) +
+                   " now, not to " + to_string(identity_));
   refused_ns_ = fresh ? 0 : now_ns;
   if (fresh) current_ = std::move(*fresh);
   const bool told = !fresh && retries && fresh.error().message == refusal_;
@@ -275,9 +275,10 @@ void tls_credentials::renew(std::uint64_t now_ns) {
   if (fresh)
     on_event_(true, "new TLS certificates were read from " + files_.cert);
   else
-    on_event_(false, "the TLS files have changed and are not used, the former ones stay: " +
-                         fresh.error().message +
-                         (fresh.error().hint.empty() ? "" : " (" + fresh.error().hint + ")"));
+    on_event_(false,
+              "the TLS files have changed but cannot be used, so the previous ones stay in use: " +
+                  fresh.error().message +
+                  (fresh.error().hint.empty() ? "" : " (" + fresh.error().hint + ")"));
 }
 
 tls_credentials::stamps tls_credentials::look(const tls_files& files) noexcept {

@@ -29,7 +29,7 @@ constexpr std::uint32_t talk_max = 32;
 static_assert(byte_stream::read_min_bytes >= half_record_bytes + worth_reading_bytes);
 
 constexpr const char* one_authority =
-    "all nodes and clients of a cluster need certificates of one authority (tls-ca)";
+    "all nodes and clients of a cluster need certificates from the same authority (tls-ca)";
 
 bool is_tls_record(std::byte first) {
   const auto type = std::to_integer<int>(first);  // change_cipher_spec to application_data
@@ -140,7 +140,7 @@ tls_stream::tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_
 void tls_stream::count_talk(int content_type, std::byte first) noexcept {
   if (!ready_ || content_type != SSL3_RT_HANDSHAKE) return;
   if (first != std::byte{SSL3_MT_KEY_UPDATE} || ++talk_ <= talk_max) return;
-  refuse(tls_failure::protocol, "it changes its keys again and again, and says nothing");
+  refuse(tls_failure::protocol, "it keeps updating its TLS keys without sending data");
   incoming_ = {};
 }
 
@@ -235,7 +235,7 @@ void tls_stream::check_identity() {
   auto who = identity_of(certificate);
   X509_free(certificate);
   if (!who)
-    return refuse(tls_failure::wrong_identity, "its certificate does not say whose it is",
+    return refuse(tls_failure::wrong_identity, "its certificate does not name a node or a client",
                   "a subject alternative name URI:blixard://node/ID or URI:blixard://client/NAME "
                   "is needed");
   if (options_.dials && who->as != certified::role::node)
@@ -245,7 +245,7 @@ void tls_stream::check_identity() {
   if (options_.meant && who->node != *options_.meant)
     return refuse(tls_failure::wrong_identity,
                   "it has the certificate of " + to_string(*who) + " where node " +
-                      to_string(*options_.meant) + " was meant",
+                      to_string(*options_.meant) + " was expected",
                   "check which address belongs to which node, and which files each was given");
   outcome_->other = std::move(who);
 }
@@ -344,7 +344,7 @@ bool tls_stream::push() {
     held_sent_ = 0;
     if (ending_) ::shutdown(fd_.get(), SHUT_WR);
   } else if (held() > held_max_bytes && !outcome_->problem) {
-    refuse(tls_failure::protocol, "it makes this side talk and does not listen");
+    refuse(tls_failure::protocol, "it keeps triggering TLS replies without reading them");
   }
   return error_ == 0;
 }
@@ -390,7 +390,7 @@ void tls_stream::refuse_plaintext() {
   if (!options_.dials)
     (void)::send(fd_.get(), options_.plain_answer.data(), options_.plain_answer.size(),
                  MSG_NOSIGNAL);
-  refuse(tls_failure::plaintext, "it speaks without TLS, and this side with it",
+  refuse(tls_failure::plaintext, "it does not use TLS, but this side does",
          "all nodes and clients of a cluster need --tls-ca, --tls-cert and --tls-key, or none");
 }
 
@@ -421,8 +421,9 @@ void tls_stream::note_error(int result) {
 void tls_stream::note_verification(long code) {
   switch (code) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return refuse(tls_failure::expired, "its certificate has expired",
-                    "renew it (`blixard certs` does for a try-out), or set the clocks right");
+      return refuse(
+          tls_failure::expired, "its certificate has expired",
+          "renew it (`blixard certs` makes certificates for testing), or set the clocks right");
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return refuse(tls_failure::expired, "its certificate is not valid yet",
                     "set the clocks of both hosts right");
@@ -432,7 +433,7 @@ void tls_stream::note_verification(long code) {
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return refuse(tls_failure::untrusted, "its certificate is of another authority",
+      return refuse(tls_failure::untrusted, "its certificate is from another authority",
                     one_authority);
     default:
       return refuse(
@@ -451,10 +452,10 @@ void tls_stream::note_alert(int alert) {
     case SSL_AD_UNKNOWN_CA:
     case SSL_AD_DECRYPT_ERROR:
       return refuse(tls_failure::refused,
-                    "it says that the certificate of this side is of another authority",
+                    "it says that the certificate of this side is from another authority",
                     one_authority);
     case TLS13_AD_CERTIFICATE_REQUIRED:
-      return refuse(tls_failure::refused, "it wants a certificate of this side",
+      return refuse(tls_failure::refused, "it requires a certificate from this side",
                     "give --tls-ca, --tls-cert and --tls-key");
     default: {
       const char* said = SSL_alert_desc_string_long(alert);

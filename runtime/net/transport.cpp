@@ -171,13 +171,12 @@ cluster_id transport::missed_by() const {
 std::optional<error> transport::why_no_clients() const {
   const auto by = missed_by();
   if (!by) return std::nullopt;
-  return make_error(errc::unavailable,
-                    "members of cluster " + hex_digits(by.value()) + " look for node " +
-                        to_string(config_.self) +
-                        " here, which has another cluster with nobody else in it. Was its data "
-                        "directory not mounted when it started? If this cluster is to stay: "
-                        "`cluster remove " +
-                        to_string(config_.self) + "` on the others");
+  return make_error(
+      errc::unavailable,
+      "members of cluster " + hex_digits(by.value()) + " look for node " + to_string(config_.self) +
+          " here, but this node is the only member of a different cluster. Was its data directory "
+          "not mounted when it started? To keep this new cluster, run `cluster remove " +
+          to_string(config_.self) + "` on the other nodes");
 }
 
 void transport::on_missed(session& s, cluster_id by) {

@@ -192,7 +192,7 @@ class Start(Case):
         self.assertFalse(lost.is_ready())
         # Ours may be the one that was made by mistake: clients are not to write there.
         _, answer = ours.ctl("kv", "get", "k")
-        self.assertIn("which has another cluster", answer["error"]["message"])
+        self.assertIn("only member of a different cluster", answer["error"]["message"])
         lost.kill()
         eventually("ours serves again", lambda: ours.ctl("kv", "get", "k")[0] == 0)
         self.serves(ours)

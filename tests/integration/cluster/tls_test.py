@@ -176,7 +176,7 @@ class Works(TlsCase):
         third.kill()
         (self.certs.folder / "node-1.pem").write_text("nonsense")
         third.start()
-        eventually("node 1 tells of the bad file", lambda: "are not used" in first.log())
+        eventually("node 1 tells of the bad file", lambda: "but cannot be used" in first.log())
         self.assertIn("node-1.pem holds no certificate", first.log())
         cluster.wait_ready()
         third.kill()
@@ -209,24 +209,24 @@ class Refuses(TlsCase):
         node = cluster[0]
         other = Certificates(self.folder / "other", 1)
         self.refused_client(node, says=["node 1 speaks TLS only", "--tls-ca"])
-        self.refused_client(node, *other.flags("client"), says=["of another authority", "tls-ca"])
+        self.refused_client(node, *other.flags("client"), says=["from another authority", "tls-ca"])
         # One that trusts this authority and has a certificate of the other: its own check tells.
         shutil.copy(self.certs.folder / "ca.pem", other.folder / "ca.pem")
-        self.refused_client(node, *other.flags("client"), says=["no certificate of the authority"])
+        self.refused_client(node, *other.flags("client"), says=["not a valid certificate from the authority"])
         self.certs.make(7, days=-1)
         self.refused_client(node, *self.certs.flags("node-7"), says=["has expired on", "new one"])
         self.assertGreaterEqual(tls_failures(node, "plaintext"), 1)
         self.assertGreaterEqual(tls_failures(node, "refused"), 1)
         log = eventually("the node tells of strangers", lambda: "refused 127.0.0.1" in node.log() and node.log())
-        self.assertIn("it speaks without TLS", log)
+        self.assertIn("it does not use TLS", log)
         node.ok("kv", "put", "k", "the node is well")
 
     def test_tls_spoken_to_a_node_without_it_is_told_on_both_sides(self):
         node = self.cluster(1)[0]
         self.refused_client(
-            node, *self.certs.flags("client"), says=["it speaks without TLS, and this side with it"]
+            node, *self.certs.flags("client"), says=["it does not use TLS, but this side does"]
         )
-        self.assertIn("it speaks TLS, and this node without it", node.log())
+        self.assertIn("it uses TLS, but this node does not", node.log())
 
     def test_flags_that_are_not_complete_are_an_error(self):
         ca, cert, key = self.certs.flags("client")[1::2]
@@ -258,7 +258,7 @@ class Refuses(TlsCase):
             (flags(key=other_key), [other_key, "is not the key of", cert]),
             (flags(cert=key), [key, "holds no certificate"]),
             (flags(key=cert), [cert, "holds no private key"]),
-            (flags(ca=str(other.folder / "ca.pem")), [cert, "no certificate of the authority"]),
+            (flags(ca=str(other.folder / "ca.pem")), [cert, "not a valid certificate from the authority"]),
             (self.certs.flags("client") + ["--bootstrap"], ["client admin", "this is node 1"]),
             (self.certs.flags("node-2") + ["--bootstrap"], ["certificate of node 2", "node 1"]),
         ):
@@ -332,7 +332,7 @@ class Refuses(TlsCase):
                 w.send(wire.frame(wire.COMMAND, command, request=42))
                 while (answer := w.receive())[0] != wire.ANSWER:
                     pass  # it may be told that it was removed
-                self.assertIn(b"is no member of the cluster", answer[2][2])
+                self.assertIn(b"is not a member of the cluster", answer[2][2])
         self.assertEqual(cluster.ctl("kv", "get", "k")[0], 3, "nothing was stored")
 
     def test_a_member_whose_certificate_went_bad_says_so_in_its_log(self):

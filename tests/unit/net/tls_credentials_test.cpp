@@ -102,16 +102,16 @@ TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
       {"a certificate as key", ca_pem, cert_of(good), cert_of(good), wrong,
        "own.key holds no private key", "pass phrase"},
       {"another key", ca_pem, cert_of(good), expired.key_pem(), wrong, "is not the key of",
-       "together"},
+       "generated with this certificate"},
       {"expired", ca_pem, cert_of(expired), expired.key_pem(), unfit, "own.pem has expired on 20",
        "make a new one"},
       {"too early", ca_pem, cert_of(early), early.key_pem(), unfit, "valid from 20", "clock"},
       {"other authority", other.pem(), cert_of(good), good.key_pem(), unfit,
-       "no certificate of the authority", "one authority"},
+       "not a valid certificate from the authority", "the same authority"},
       {"expired authority", dead.pem(), cert_of(of_dead), of_dead.key_pem(), unfit, "authority in",
        "make a new one"},
       {"not for servers", ca_pem, cert_of(for_clients), for_clients.key_pem(), unfit,
-       "for this use", "one authority"},
+       "for this use", "the same authority"},
   };
   for (const auto& r : rows) {
     const files f;
@@ -134,8 +134,9 @@ TEST(tls_credentials, a_certificate_of_somebody_else_is_refused_for_a_node) {
   const std::tuple<issued, const char*> rows[] = {
       {ca.node(3), "is the certificate of node 3, and this is node 2"},
       {ca.client("ops"), "is the certificate of client ops, and this is node 2"},
-      {ca.issue({}), "does not say whose it is"},
-      {ca.issue({.uris = {"blixard://node/2", "blixard://node/3"}}), "does not say whose it is"}};
+      {ca.issue({}), "does not name a node or a client"},
+      {ca.issue({.uris = {"blixard://node/2", "blixard://node/3"}}),
+       "does not name a node or a client"}};
   for (const auto& [own, message] : rows) {
     const files f;
     const auto got = tls_credentials::load(f.put(ca, own), node_id{2});
@@ -183,7 +184,8 @@ TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
   f.put(ca, ca.node(3));  // good files, but another node's
   EXPECT_EQ(got->context(7 * s), first);
   ASSERT_EQ(told.lines.size(), 2u);
-  EXPECT_NE(told.lines[1].second.find("of node 3"), std::string::npos) << told.lines[1].second;
+  EXPECT_NE(told.lines[1].second.find("belongs to node 3"), std::string::npos)
+      << told.lines[1].second;
   f.put(ca, ca.node(2));
   EXPECT_NE(got->context(9 * s), first) << "what is right at last is taken";
 }

@@ -345,14 +345,14 @@ std::vector<refusal> refusals() {
   const std::optional<tls_failure> fine;
   const std::optional<node_id> any, second{2};
   return {
-      {"another node", of(one), of(three), second, wrong, "node 3 where node 2 was meant", fine,
+      {"another node", of(one), of(three), second, wrong, "node 3 where node 2 was expected", fine,
        ""},
       {"a client answers", of(one), of(ops), any, wrong, "client ops, not of a node", fine, ""},
-      {"nobody answers", of(one), of(nobody), any, wrong, "does not say whose", fine, ""},
-      {"two names answer", of(one), of(both), any, wrong, "does not say whose", fine, ""},
+      {"nobody answers", of(one), of(nobody), any, wrong, "does not name a node", fine, ""},
+      {"two names answer", of(one), of(both), any, wrong, "does not name a node", fine, ""},
       {"a client's use answers", of(one), of(for_clients), second, tls_failure::untrusted,
        "not accepted", tls_failure::refused, "ended"},
-      {"nobody dials", of(nobody), of(two), second, fine, "", wrong, "does not say whose"},
+      {"nobody dials", of(nobody), of(two), second, fine, "", wrong, "does not name a node"},
       {"expired dials", of(old), of(two), second, tls_failure::refused, "has expired",
        tls_failure::expired, "its certificate has expired"},
       {"expired answers", of(one), of(old), any, tls_failure::expired, "has expired",
@@ -360,11 +360,11 @@ std::vector<refusal> refusals() {
       {"too early dials", of(early), of(two), second, tls_failure::refused, "ended",
        tls_failure::expired, "not valid yet"},
       {"a stranger dials", context_of(ca, &stranger), of(two), second, tls_failure::refused,
-       "of another authority", tls_failure::untrusted, "of another authority"},
+       "from another authority", tls_failure::untrusted, "from another authority"},
       {"a stranger answers", of(one), context_of(ca, &stranger), any, tls_failure::untrusted,
-       "of another authority", tls_failure::refused, "of another authority"},
+       "from another authority", tls_failure::refused, "from another authority"},
       {"no certificate", context_of(ca, nullptr), of(two), second, tls_failure::refused,
-       "wants a certificate", tls_failure::no_certificate, "no certificate"},
+       "requires a certificate", tls_failure::no_certificate, "no certificate"},
       {"TLS 1.2 only", context_of(ca, &one, TLS1_2_VERSION), of(two), second, tls_failure::refused,
        "ended", tls_failure::protocol, "TLS 1.3"},
   };

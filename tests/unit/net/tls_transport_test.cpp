@@ -128,22 +128,22 @@ void expect_in(const std::string& text, const char* part) {
 TEST(tls_transport, the_node_that_answers_must_be_the_one_that_was_dialled) {
   const authority ca;
   const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(ca, ca.node(3)));
-  expect_in(q.dialler_hears(), "certificate of node 3 where node 2 was meant");
+  expect_in(q.dialler_hears(), "certificate of node 3 where node 2 was expected");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::wrong_identity), 0u);
 }
 
 TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
   const authority ca;
   const quarrel q(credentials_of(ca, ca.client("ops")), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "certificate of client ops does not speak for node 1");
-  expect_in(q.listener_tells(), "certificate of client ops does not speak for node 1");
+  expect_in(q.dialler_hears(), "certificate of client ops is not valid for node 1");
+  expect_in(q.listener_tells(), "certificate of client ops is not valid for node 1");
   EXPECT_GT(tls_failures(q.listener, tls_failure::wrong_identity), 0u);
 }
 
 TEST(tls_transport, a_node_speaks_for_itself_only) {
   const authority ca;
   const quarrel q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
-  expect_in(q.dialler_hears(), "certificate of node 3 does not speak for node 1");
+  expect_in(q.dialler_hears(), "certificate of node 3 is not valid for node 1");
 }
 
 TEST(tls_transport, nodes_of_two_authorities_do_not_meet) {
@@ -158,10 +158,10 @@ TEST(tls_transport, without_tls_on_one_side_both_are_told) {
   const authority ca;
   const quarrel out(nullptr, credentials_of(ca, ca.node(2)));
   expect_in(out.dialler_hears(), "node 2 speaks TLS only");
-  expect_in(out.listener_tells(), "it speaks without TLS");
+  expect_in(out.listener_tells(), "it does not use TLS");
   const quarrel in(credentials_of(ca, ca.node(1)), nullptr);
-  expect_in(in.dialler_hears(), "it speaks without TLS");
-  expect_in(in.listener_tells(), "it speaks TLS, and this node without it");
+  expect_in(in.dialler_hears(), "it does not use TLS");
+  expect_in(in.listener_tells(), "it uses TLS, but this node does not");
   EXPECT_GT(tls_failures(in.listener, tls_failure::plaintext), 0u);
 }
 

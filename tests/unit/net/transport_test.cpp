@@ -60,7 +60,7 @@ TEST(transport, a_node_alone_that_others_miss_serves_no_clients) {
   member.net.set_peer(node_id{1}, alone.where);
   ASSERT_TRUE(run_until(l, [&] { return static_cast<bool>(alone.net.missed_by()); }));
   EXPECT_EQ(alone.net.missed_by(), other.cluster);
-  EXPECT_NE(said_to_client(l, alone).find("which has another cluster"), std::string::npos);
+  EXPECT_NE(said_to_client(l, alone).find("only member of a different cluster"), std::string::npos);
   EXPECT_EQ(alone.seen.strangers.size(), 1U) << "the log has it once";
   EXPECT_EQ(said_to_client(l, member), "") << "the other cluster goes on";
   alone.net.set_peer(node_id{3}, member.where);
