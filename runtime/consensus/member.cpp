@@ -107,12 +107,12 @@ void member::propose(proposals& list) {
 void member::propose(proposal& p, std::size_t arrived_bytes) {
   if (b_.commands.size() >= limits::proposals_max)
     return b_.to.refuse(p.from, try_later("the leader has more commands than it can replicate",
-                                          "try again after the time it names", 50));
+                                          "try again after the delay given in the answer", 50));
   if (disk_full_ && b_.core.is_leader())
     return b_.to.refuse(
         p.from, make_error(errc::disk_full, "the leader's disk takes no writes; nothing was done",
-                           "free space in its data directory (its log says if it is something "
-                           "else); reads are served"));
+                           "free space in its data directory (if the cause is something else, its "
+                           "log says so); reads still work"));
   const auto index = b_.core.propose(keep(p.frame->body(), arrived_bytes));
   if (!index) return refuse_proposal(p, index.error());
   if (planted(bug::ack_before_commit)) return b_.to.done(p.from, {});
@@ -122,11 +122,10 @@ void member::propose(proposal& p, std::size_t arrived_bytes) {
 void member::refuse_proposal(proposal& p, raft::refusal why) {
   switch (why) {
     case raft::refusal::dropped:
-      return b_.to.refuse(
-          p.from, try_later("the leader takes no commands at the moment",
-                            "leadership is being handed over, or too much is not committed or not "
-                            "on its disk yet",
-                            50));
+      return b_.to.refuse(p.from, try_later("the leader takes no commands at the moment",
+                                            "leadership is being handed over, or too many entries "
+                                            "are waiting to be committed or written to its disk",
+                                            50));
     case raft::refusal::no_leader:
     case raft::refusal::not_leader:
       return b_.to.route(p.from, std::move(p.frame));
@@ -445,9 +444,10 @@ void member::watch_repair() {
   if (b_.core.is_left_over())
     return b_.to.end(
         static_cast<int>(exit_code::foreign_data),
-        "the cluster was put back from older copies, and this node has what was written after they "
-        "were made: it cannot follow. Keep a copy of its data directory if that is still needed, "
-        "delete all but disks and vms there, and start the node with --join HOST:PORT of a member");
+        "the cluster was restored from older copies, and this node has writes that are newer than "
+        "those copies, so it cannot follow the leader. Keep a copy of its data directory if you "
+        "still need those writes. Then delete everything in it except disks and vms, and start the "
+        "node with --join HOST:PORT of a member");
   if (!b_.core.beyond_repair()) {
     beyond_repair_ns_ = 0;
     return;
@@ -458,18 +458,17 @@ void member::watch_repair() {
   }
   if (b_.to.now_ns() - beyond_repair_ns_ < beyond_repair_patience_ns) return;
   const std::string what =
-      b_.core.was_copy()
-          ? "this node has a copy of its data directory, maybe an old one, and so have too many "
-            "others, or their logs are damaged"
-          : "the log of this node is damaged, and so are those of too many others, or they are old "
-            "copies";
+      b_.core.was_copy() ? "this node runs on a copy of its data directory, which may be outdated, "
+                           "and too many other members also run on copies or have damaged logs"
+                         : "the log of this node is damaged, and too many other members also have "
+                           "damaged logs or run on old copies";
   b_.to.end(
       static_cast<int>(exit_code::corruption),
       what +
-          ": the members that are whole cannot elect a leader, and one of the others could lose "
-          "what was committed. Nothing was deleted (damaged files are named *.bad). Bring back the "
-          "original data directories; or start all members from a copy of its disk each, and they "
-          "go on with the newest; or build a new cluster from a backup");
+          ". The intact members cannot elect a leader, and electing one of the others could lose "
+          "committed writes. Nothing was deleted (damaged files are named *.bad). Bring back the "
+          "original data directories; or start every member from a copy of its own disk (the "
+          "cluster continues from the newest copy); or build a new cluster from a backup");
 }
 
 }  // namespace blixard::consensus

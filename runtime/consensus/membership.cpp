@@ -27,14 +27,14 @@ std::optional<error> membership::why_not_join(const pb::AdminRequest& request) c
   const auto& wish = request.join();
   const node_id id{wish.node()};
   if (!id || wish.address().empty())
-    return make_error(errc::invalid_argument, "a node joins with an id and an address");
+    return make_error(errc::invalid_argument, "a node needs an id and an address to join");
   if (const auto level = b_.to.level(); wish.itself() && wish.level() < level)
     return make_error(errc::invalid_argument,
-                      "the program of node " + to_string(id) +
-                          " is older than those of the members: it knows the rules of level " +
-                          std::to_string(wish.level()) + ", the cluster follows those of " +
+                      "the version on node " + to_string(id) +
+                          " is older than that of the members: it supports level " +
+                          std::to_string(wish.level()) + ", but the cluster is at level " +
                           std::to_string(level),
-                      "start the newer program there");
+                      "update Blixard on that node");
   const auto& conf = b_.core.configuration();
   const bool member = conf.contains(id);
   // What a node is does not change with its disk: an id that was a witness's never gets data.
@@ -49,7 +49,8 @@ std::optional<error> membership::why_not_join(const pb::AdminRequest& request) c
   // tells it that, where the other one stops before?
   if (wish.witness() && !member && conf.voters.size() == 1 &&
       !planted(founding_bug::witness_beside_one))
-    return make_error(errc::invalid_state, "a witness is of no use to one node alone",
+    return make_error(errc::invalid_state,
+                      "a witness cannot join a cluster that has only one voter",
                       "let another node with data join first");
   const auto other = b_.to.who_is_at(wish.address());
   if (!other) return other.error();
@@ -60,8 +61,8 @@ std::optional<error> membership::why_not_join(const pb::AdminRequest& request) c
                       "stop it first, or take another id");
   if (*other && *other != id)
     return make_error(errc::conflict,
-                      wish.address() + " is where node " + to_string(*other) + " is",
-                      "each node has an address of its own");
+                      wish.address() + " is the address of node " + to_string(*other),
+                      "each node needs its own address");
   return std::nullopt;
 }
 

@@ -10,7 +10,7 @@ namespace blixard::consensus {
 void read_rounds::ask(reads& list) {
   for (auto& r : list.list) {
     if (waiting_ >= limits::reads_max) {
-      auto e = make_error(errc::overloaded, "more reads wait than this node can queue");
+      auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");
       e.retry_after_ms = 20;
       b_.to.refuse(r.from, e);
       continue;

@@ -42,7 +42,7 @@ void snapshots::maybe_take() {
 
 void snapshots::ask(const origin& from) {
   if (askers_.size() >= limits::client_outstanding_max) {
-    auto e = make_error(errc::overloaded, "too many wait for a snapshot");
+    auto e = make_error(errc::overloaded, "too many requests are waiting for a snapshot");
     e.retry_after_ms = 1000;
     return b_.to.refuse(from, e);
   }

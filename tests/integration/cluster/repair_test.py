@@ -228,7 +228,7 @@ class Repair(Case):
         for victim in (cluster[0], cluster[1]):
             fatal = victim.next_event()
             self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 10))
-            self.assertIn("start all members from a copy", fatal["error"])
+            self.assertIn("start every member from a copy", fatal["error"])
             self.assertEqual(victim.process.wait(60), 10)
             self.assertTrue(list((victim.data / "wal").glob("*.bad")), "nothing was deleted")
         self.assertEqual(cluster[2].ok("cluster", "status", "--stale")["leader"], 0)

@@ -166,7 +166,7 @@ class MixedVersions(Case):
             cluster.node(3).start()
             eventually(
                 "the old program is told why",
-                lambda: "knows the rules of level 0" in cluster.node(3).log(),
+                lambda: "supports level 0" in cluster.node(3).log(),
             )
             self.assertFalse(cluster.node(3).is_ready())
         else:
@@ -179,7 +179,7 @@ class MixedVersions(Case):
         stranger.program = RELEASED
         with self.assertRaises(Exited) as refused:
             stranger.start("--join", cluster.node(1).address)
-        self.assertIn("is older than those of the members", str(refused.exception))
+        self.assertIn("is older than that of the members", str(refused.exception))
 
 
 if __name__ == "__main__":
