@@ -44,8 +44,8 @@ class bridge final : public net::transport_handler {
   }
   void on_refused(node_id peer, const error& e) override {
     if (e.code == errc::conflict && on_end_)
-      return on_end_("the cluster of this node has ended, says node " + to_string(peer) + ": " +
-                     e.message);
+      return on_end_("this node's cluster has been replaced, according to node " + to_string(peer) +
+                     ": " + e.message);
     if (e.code == errc::unauthenticated)  // either of the two
       spdlog::warn("no connection to node {}: {}{}", peer.value(), e.message, hint_of(e));
     else

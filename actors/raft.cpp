@@ -41,7 +41,7 @@ constexpr auto to_ns(auto duration) {
 consensus::options consensus_options(raft_options& o, const shared_facts& facts,
                                      const raft::config& core, bool has_loop) {
   if (const auto& in = o.incoming)
-    spdlog::info("{} of {} bytes of the snapshot at {} are here already", in->received,
+    spdlog::info("already received {} of {} bytes of the snapshot at index {}", in->received,
                  in->name.total, in->name.index.value());
   return {.cluster = facts.cluster,
           .witness = facts.witness,
@@ -178,9 +178,10 @@ bool raft_driver::is_there(node_id id) const {
 tl::expected<node_id, error> raft_driver::who_is_at(const std::string& address) const {
   const auto where = net::address::parse(address);
   if (!where || !net::can_be_dialled(*where))
-    return tl::unexpected(make_error(errc::invalid_argument,
-                                     "\"" + address + "\" is no address that others can dial",
-                                     "an IP address and a port, such as 127.0.0.1:7002"));
+    return tl::unexpected(
+        make_error(errc::invalid_argument,
+                   "\"" + address + "\" is not an address that other nodes can connect to",
+                   "an IP address and a port, such as 127.0.0.1:7002"));
   if (where->to_string() == options_.advertise) return facts_.self;
   if (const auto view = facts_.links.load())
     for (const auto& l : view->links)
@@ -282,28 +283,29 @@ void raft_driver::log(fact what, node_id who, std::uint64_t a, std::uint64_t b) 
   if (what == fact::leads) spdlog::info("leading in term {}", a);
   if (what == fact::leads && b != 0)
     spdlog::warn(
-        "all voters run with copies of their data directories and have voted anew: they go on with "
-        "the newest copy, which is this node's and ends at entry {}; what was written later is "
-        "gone",
+        "all voters were started from copies of their data directories and have held a new "
+        "election. They continue from the newest copy, which is this node's and ends at entry {}. "
+        "Later writes are lost",
         b);
   if (what == fact::leads_no_more) spdlog::info("no longer leading (term {})", a);
   if (what == fact::repaired)
     spdlog::info("{} up to entry {}: this node is a full member again",
-                 b != 0 ? "what the old copy lacked is there" : "the damaged log is repaired", a);
+                 b != 0 ? "the old copy of the log has caught up" : "the damaged log is repaired",
+                 a);
   if (what == fact::beyond_repair)
     spdlog::error("too many logs are {}: the other members cannot elect a leader",
-                  b != 0 ? "copies, maybe old ones" : "damaged");
+                  b != 0 ? "copies that may be outdated" : "damaged");
   if (what == fact::snapshot_begins)
     spdlog::info("sending snapshot {} ({} bytes) to node {}", a, b, who.value());
   if (what == fact::snapshot_resumes)
-    spdlog::info("the snapshot for node {} goes on at {} of {} bytes", who.value(), a, b);
+    spdlog::info("resuming the snapshot transfer to node {} at {} of {} bytes", who.value(), a, b);
   if (what == fact::snapshot_ends && a == 0)
-    spdlog::warn("node {} does not get its snapshot", who.value());
+    spdlog::warn("the snapshot transfer to node {} did not complete", who.value());
   if (what == fact::votes) spdlog::info("node {} has caught up: it becomes a voter", who.value());
   if (what == fact::votes_no_more)
-    spdlog::info("node {} becomes a learner: others vote", who.value());
+    spdlog::info("node {} becomes a learner: other nodes vote instead", who.value());
   if (what == fact::node_down)
-    spdlog::warn("node {} is {}: its lease has ended", who.value(), b != 0 ? "down" : "gone");
+    spdlog::warn("node {} is {}: its lease has expired", who.value(), b != 0 ? "down" : "gone");
 }
 
 void raft_driver::publish() {

@@ -29,7 +29,7 @@ priority class_of(const frame& f, bool from_peer) noexcept {
 
 error make_overloaded(std::uint32_t retry_after_ms) {
   auto e = make_error(errc::overloaded, "the node has more requests than it can queue",
-                      "try again after the time it names");
+                      "try again after the delay given in the answer");
   e.retry_after_ms = retry_after_ms;
   return e;
 }
@@ -565,10 +565,11 @@ void router::give_up_former_leader() {
   const auto t = now();
   for (const auto& f : take_forwarded(
            [t](const forwarded& each) { return each.given_up_ns != 0 && each.given_up_ns <= t; }))
-    refuse(f.from, make_error(errc::leadership_lost,
-                              "node " + to_string(f.via) +
-                                  " leads no more and did not say what became of the command",
-                              "it may or may not have been applied"));
+    refuse(f.from,
+           make_error(errc::leadership_lost,
+                      "node " + to_string(f.via) +
+                          " is no longer the leader and did not report the result of the command",
+                      "it may or may not have been applied"));
 }
 
 void router::set_members(const members_changed& change) {

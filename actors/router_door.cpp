@@ -11,9 +11,9 @@ bool router::is_from_member(const arrival& a) {
   const bool is_known = io_ == nullptr || io_->is_member(a.peer);
   if (!is_request(a.frame->header().kind) || (is_known && !removed_.contains(a.peer))) return true;
   invalid_count_.add();
-  refuse(origin_of(a),
-         make_error(errc::unavailable, "node " + to_string(a.peer) + " is no member of the cluster",
-                    "if it has just joined, try again"));
+  refuse(origin_of(a), make_error(errc::unavailable,
+                                  "node " + to_string(a.peer) + " is not a member of the cluster",
+                                  "if it has just joined, try again"));
   return false;
 }
 
@@ -37,12 +37,12 @@ bool router::may_propose(const arrival& a) {
           ? make_error(verdict, "only a node of the cluster may propose this command")
       : verdict == errc::unsupported
           ? make_error(verdict,
-                       "some members have an older program, which does not know this command",
-                       "see `cluster status`: it names those that have to be updated")
+                       "some members run an older version, which does not support this command",
+                       "see `cluster status`: it lists the members that need an update")
       : verdict == errc::too_large
           ? make_error(verdict, "the command has " + std::to_string(a.frame->body().size()) +
-                                    " bytes; " + std::to_string(command_max_bytes) +
-                                    " are the most that can be replicated")
+                                    " bytes; at most " + std::to_string(command_max_bytes) +
+                                    " can be replicated")
           : make_error(verdict, "not a command");
   if (io_ != nullptr) (void)io_->send(a.connection, error_answer(h.request, why, facts_.self));
   return false;

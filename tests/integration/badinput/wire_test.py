@@ -198,7 +198,7 @@ class Garbage(SharedCluster):
                 w.send(wire.frame(kind, wire.kv_put(b"stranger", b"v"), request=42))
                 _, request, answer = w.receive()
                 self.assertEqual((request, answer[1]), (42, UNAVAILABLE), answer)
-                self.assertIn(b"node 99 is no member", answer[2])
+                self.assertIn(b"node 99 is not a member", answer[2])
         self.assertEqual(self.leader.ctl("kv", "get", "stranger")[0], 3)
         with self.peer(99, wire.DISK) as w:
             self.assertTrue(w.is_closed_by_node(), "nor has it copies of disks to write")

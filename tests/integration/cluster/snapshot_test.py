@@ -64,7 +64,7 @@ class Snapshots(Case):
         eventually("half has been sent", lambda: sent_bytes(leader) > HALF)
         late.kill()
         late.start()
-        self.assertIn("are here already", eventually("it finds its part", late.log))
+        self.assertIn("already received", eventually("it finds its part", late.log))
         self.settle(cluster)
         # At most what was in flight when it died is sent again.
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
