@@ -61,8 +61,8 @@ std::string start_of_vms(bool others_are_off) {
   constexpr auto minutes =
       std::chrono::duration_cast<std::chrono::minutes>(limits::failover_after_max).count();
   return "Its VMs start " + std::to_string(minutes) +
-         " minutes later, when those on other hosts have surely ended: --others-are-off says that "
-         "they have.";
+         " minutes later, when the VMs on other hosts are certain to have stopped. With "
+         "--others-are-off they start at once.";
 }
 
 int unknown_flag(const std::string& flag, const strings& known, const std::string& help) {

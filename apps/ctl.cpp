@@ -260,7 +260,7 @@ int run_ctl(const strings& args) {
                      static_cast<std::uint32_t>(std::min<std::uint64_t>(timeout_ms, UINT32_MAX)),
                      flags.strict);
   }
-  if (flags.strict) return complain(ctl_exit::usage, "--strict belongs to --jsonl");
+  if (flags.strict) return complain(ctl_exit::usage, "--strict needs --jsonl");
   if (words.empty())
     return complain(ctl_exit::usage, "there is no command", "see blixard ctl --help");
   auto inv = parse_words(words, flags);

@@ -90,8 +90,8 @@ void member_search::advise(const actors::link_view& links) {
   if (missing.empty()) return;
   advised_ns_ = now;
   spdlog::warn(
-      "there is no leader, and nobody answers as {}. Start what is down. What runs at another "
-      "address is found when this node is restarted with --join HOST:PORT of any member. If a "
+      "there is no leader, and this node cannot reach {}. Start the nodes that are down. If a node "
+      "has moved to another address, restart this node with --join HOST:PORT of any member. If a "
       "majority is gone for good, see blixard recover --help",
       missing);
 }

@@ -378,7 +378,7 @@ metrics::readiness node::liveness() const {
     const auto last = p->last_ns.load(std::memory_order_relaxed);
     if (last == 0 || now <= last + hung_after_ns) continue;
     r.reasons.push_back(
-        fmt::format("the {} has stood still for {} s", p->part, (now - last) / s_ns));
+        fmt::format("the {} has been stuck for {} s", p->part, (now - last) / s_ns));
     if (p == &main_pulse_) break;  // it is what asks the others
   }
   return r;
@@ -676,8 +676,9 @@ int run_node(const node_config& config) {
   auto space = enter_network_space(config);
   if (const auto clock = vm::clock_that_may_stop(); !clock.empty())
     spdlog::warn(
-        "this host is a virtual machine ({}): do not pause it, nor take snapshots that do. "
-        "Its clock would stand still, and VMs run on here that others have taken over",
+        "this host is a virtual machine ({}): do not pause it, and do not take snapshots that "
+        "pause it. Its clock would stop, and VMs would keep running here after other nodes have "
+        "taken them over",
         clock);
   stop_signals signals(
       stop_max, [](const char* why) { spdlog::info("{}", why); }, config.repl);

@@ -74,7 +74,8 @@ metrics::readiness readiness_of(const actors::shared_facts& facts, const node_co
   const auto silent_ns = now_ns - std::min(now_ns, s.raft.leader_contact_ns);
   if (const auto links = facts.links.load(); links && links->missed_by)
     r.reasons.emplace_back(
-        "members of another cluster look for this node, which is alone in its own");
+        "members of another cluster are trying to reach this node, which is the only member of its "
+        "own cluster");
   if (s.raft.cluster_size == 0) r.reasons.emplace_back("not a member of a cluster yet");
   if (view && view->recovering)
     r.reasons.emplace_back("the log is damaged or an old copy, and is being repaired");
@@ -85,7 +86,7 @@ metrics::readiness readiness_of(const actors::shared_facts& facts, const node_co
   else if (!facts.witness && !facts.registered.load(std::memory_order_acquire))
     r.reasons.emplace_back("not registered with the cluster yet: it is given no VMs");
   else if (!facts.witness && !has_lease(facts))
-    r.reasons.emplace_back("without a lease: it may run no VMs");
+    r.reasons.emplace_back("without a lease: this node may not run VMs");
   if (lag_of(facts) > lag_max)
     r.reasons.emplace_back("more than 1000 committed entries are not applied yet");
   const auto room = storage::look_at_room(config.data_dir, facts.room.load());

@@ -50,7 +50,8 @@ void let_vms_finish(const stopping_node& node) {
   const auto lease = std::clamp<std::chrono::seconds>(longest + stop_max, limits::planned_lease,
                                                       limits::planned_lease_max);
   if (!hold_lease(node, lease) && vms.count() != 0)
-    spdlog::warn("no leader has agreed to a longer lease: VMs are killed when the usual one ends");
+    spdlog::warn(
+        "no leader has agreed to a longer lease: VMs are killed when the normal lease expires");
   if (!vms.wait()) return;
   caf::anon_send(node.links.state, actors::leave_atom::value);
   const auto until = clock::now() + plan_max;
@@ -73,7 +74,7 @@ void leave_vms(const stopping_node& node) {
   if (node.signals.signal() != SIGTERM) return;
   if (vm::host_shuts_down()) return let_vms_finish(node);
   if (hold_lease(node, limits::planned_lease))
-    spdlog::info("the VMs may go on for {} s without this node",
+    spdlog::info("the VMs can keep running for {} s without this node",
                  std::chrono::seconds(limits::planned_lease).count());
 }
 

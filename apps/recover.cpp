@@ -106,14 +106,14 @@ void take_word(const repl::reply& reply, const client::greeting& from, cluster_i
                member_word& out) {
   const auto why = reply ? std::string{} : why_silent(reply.error().message, out.node.address());
   if (from.cluster && from.cluster != ours) {
-    out.says = "no: there is cluster " + hex_digits(from.cluster.value());
+    out.says = "no: that address belongs to cluster " + hex_digits(from.cluster.value());
     return;
   }
   out.answers = reply || from.node || reply.error().code == errc::unauthenticated;
   if (out.answers)
     out.says = reply ? "yes" : "yes: " + why;
   else if (why == client::no_answer)
-    out.says = "in doubt: " + why + ", it may hang, or be cut off";
+    out.says = "in doubt: " + why + "; it may be hung or cut off";
   else
     out.says = "no: " + why;
 }
@@ -149,7 +149,7 @@ std::vector<member_word> ask_others(const remains& r,
 // ---------------------------------------------------------------- what is told
 
 std::string age_text(std::int64_t then_ms) {
-  if (then_ms == 0) return "at a time that no entry says";
+  if (then_ms == 0) return "time unknown";
   const auto age = std::max<std::int64_t>(0, unix_time_ms() - then_ms);
   return format_utc(then_ms) + ", " +
          format_duration_ns(static_cast<std::uint64_t>(age) * 1'000'000) + " ago";
@@ -158,9 +158,10 @@ std::string age_text(std::int64_t then_ms) {
 std::string doubt_text(const remains& r) {
   if (r.last <= r.commit) return {};
   const auto count = r.last.value() - r.commit.value();
-  return std::to_string(count) + (count == 1 ? " entry" : " entries") + " behind " +
+  return std::to_string(count) + (count == 1 ? " entry" : " entries") + " after " +
          to_string(r.commit) +
-         ": kept, though maybe never committed, since somebody may have been told that it was done";
+         ": possibly never committed, but kept, because a client may have been told that the write "
+         "succeeded";
 }
 
 void tell(const remains& r, const std::vector<member_word>& others) {
@@ -172,8 +173,8 @@ void tell(const remains& r, const std::vector<member_word>& others) {
   head.add("in doubt", doubt_text(r));
   head.add("damage", r.damage);
   head.add("lost",
-           "what the others acknowledged and this node never got; nobody here can tell if there is "
-           "any");
+           "any writes that the other members acknowledged and this node never received; this node "
+           "cannot tell whether there are any");
   head.add("keys", std::to_string(r.machine.size().keys));
   std::fputs(head.str().c_str(), stdout);
   repl::text_table table({">ID", "ADDRESS", "ANSWERS"});
@@ -204,22 +205,22 @@ void tell(const std::vector<consensus::vm_fate>& vms) {
 
 constexpr const char* risk =
     "\n"
-    "No program can tell a host that is destroyed from one that is cut off. If the others still\n"
-    "run somewhere, their VMs run there and here, and what is written on both sides is never\n"
-    "brought together: once they reach this node, they end. Make sure that they are off, and stay\n"
-    "off.\n";
+    "Blixard cannot tell a destroyed host from one that is cut off. If the other nodes are still\n"
+    "running, their VMs will run both there and here, and the writes of the two sides are never\n"
+    "merged. Those nodes exit as soon as they reach this one. Make sure that they are off, and\n"
+    "stay off.\n";
 
 /// 0: it may go on.
 int confirm(const recover_flags& flags, cluster_id lost) {
   std::fputs(risk, stderr);
   std::string typed = flags.cluster;
   if (typed.empty() && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) {
-    std::fputs("Type the cluster's id to go on: ", stderr);
+    std::fputs("Type the cluster's id to continue: ", stderr);
     for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
       typed += static_cast<char>(c);
   } else if (typed.empty()) {
     return complain(ctl_exit::usage, "--cluster-id is missing: nothing was changed",
-                    "it says that you mean this cluster, see blixard recover --help");
+                    "it confirms which cluster you mean; see blixard recover --help");
   }
   if (typed == hex_digits(lost.value())) return 0;
   return complain(ctl_exit::failed, "that is not the cluster's id: nothing was changed");
@@ -228,11 +229,12 @@ int confirm(const recover_flags& flags, cluster_id lost) {
 int refuse_while(const std::vector<member_word>& others) {
   const auto one = std::ranges::find(others, true, &member_word::answers);
   if (one == others.end()) return 0;
-  return complain(ctl_exit::failed,
-                  "node " + std::to_string(one->node.id()) + " at " + one->node.address() +
-                      " is not lost: it answers",
-                  "a majority that is up needs no recovery. Otherwise stop that node, see by "
-                  "--dry-run which of the two has the newest entry, and let the other one join it");
+  return complain(
+      ctl_exit::failed,
+      "node " + std::to_string(one->node.id()) + " at " + one->node.address() +
+          " is not lost: it answers",
+      "a majority that is up needs no recovery. Otherwise stop that node, use --dry-run to see "
+      "which of the two has the newest entry, and let the other one join it");
 }
 
 // ---------------------------------------------------------------- on the disk
@@ -265,10 +267,12 @@ void end_lease(const std::string& dir) {
 int say_done(const std::string& dir, const storage::identity& now, const std::string& when) {
   const auto id = to_string(now.node);
   std::printf(
-      "\nNode %s is cluster %s now, and its only member. Start it as usual:\n"
+      "\n"
+      "Node %s is now the only member of cluster %s. Start it as usual:\n"
       "  blixard node --id %s --data-dir %s\n"
       "%s\n"
-      "New nodes join it with --join. Old members that reach it end, and say how to join it.\n",
+      "New nodes join it with --join. Old members exit when they reach it, and print how to join "
+      "it.\n",
       id.c_str(), hex_digits(now.cluster.value()).c_str(), id.c_str(), dir.c_str(), when.c_str());
   return 0;
 }
@@ -278,8 +282,8 @@ std::string objection(const remains& r) {
   const auto self = r.owner.node;
   if (!r.owner.cluster) return "it has never been part of a cluster";
   if (!may_be_one(r.snapshot_of, r.owner.cluster))
-    return "its snapshot is of cluster " + hex_digits(r.snapshot_of.value()) +
-           ", its node.json of cluster " + hex_digits(r.owner.cluster.value());
+    return "its snapshot belongs to cluster " + hex_digits(r.snapshot_of.value()) +
+           ", but its node.json to cluster " + hex_digits(r.owner.cluster.value());
   if (r.conf.is_witness(self)) return "node " + to_string(self) + " is a witness: it has no data";
   const auto is_other = [&](node_id id) { return id != self; };
   if (r.damage.empty() && std::ranges::none_of(r.conf.voters, is_other) &&

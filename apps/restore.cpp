@@ -69,10 +69,10 @@ int parse_flags(const strings& args, restore_flags& flags) {
   flags.id = *number;
   if (words.size() != 1 || flags.data_dir.empty() || flags.id == 0)
     return complain(ctl_exit::usage,
-                    words.empty()            ? "there is no file to restore"
-                    : words.size() > 1       ? "one file is restored, not " + words[1] + ", too"
+                    words.empty()      ? "there is no file to restore"
+                    : words.size() > 1 ? "only one file can be restored, not " + words[1] + ", too"
                     : flags.data_dir.empty() ? "--data-dir is missing"
-                                             : "--id: a node's id is not 0",
+                                             : "--id: a node's id cannot be 0",
                     "see blixard restore --help");
   flags.file = expand_home(words[0], home_directory());
   flags.data_dir = expand_home(flags.data_dir, home_directory());
@@ -124,7 +124,7 @@ int run(const restore_flags& flags) {
   std::printf(
       "%zu keys and %zu VMs of cluster %s are in %s, as cluster %s. Start it:\n"
       "  blixard node --id %llu --data-dir %s\n"
-      "The cluster that the backup is of must not run any more. %s\n"
+      "The cluster that the backup was taken from must not run any more. %s\n"
       "VMs with a disk wait for the node that has it.\n",
       size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
       hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),

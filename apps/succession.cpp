@@ -142,13 +142,13 @@ std::string succession_watch::ask_members() {
     if (facts_.witness ? names_as_former(*answer, facts_.self, disk_)
                        : names_successor(*answer, facts_.self, disk_, applied))
       return "node " + to_string(facts_.self) +
-             " has started with another data directory while this process was away: this one is no "
-             "member any more. " +
+             " has started with another data directory while this process was away: this process "
+             "is no longer a member. " +
              (facts_.witness
                   ? "Remove its data directory"
-                  : "The disks of its VMs are still there, in disks and vms of its data directory: "
-                    "to go on with them, stop the other process, delete all but these two, and "
-                    "start this node with --join");
+                  : "The disks of its VMs are still in the folders disks and vms of its data "
+                    "directory. To keep using them, stop the other process, delete everything "
+                    "except these two folders, and start this node with --join");
     if (names_elsewhere(*answer, facts_.self, disk_, address_)) tell_address(*where, question);
   }
   return {};

@@ -66,14 +66,21 @@ std::string commands_page() {
 std::string node_page() {
   std::string out =
       title("BLIXARD-NODE", "8") +
-      ".SH NAME\nblixard\\-node \\- one node of a Blixard cluster\n"
-      ".SH SYNOPSIS\n.B blixard node\n[\\-\\-config FILE] [FLAG...]\n"
-      ".SH DESCRIPTION\nEach host runs one node. The service\n.B blixard\nstarts it with "
-      "/etc/blixard/node.toml and keeps its data in /var/lib/blixard.\n.B systemctl "
-      "reload blixard\napplies a changed file; if the file is wrong, the node goes on as "
-      "before. VMs go on while it is restarted.\n.SH SETTINGS\nEach setting is a flag, "
-      "a variable (BLIXARD_DATA_DIR) and a key of the file (data_dir). Flags win over "
-      "variables, and variables win over the file.\n";
+      ".SH NAME\n"
+      "blixard\\-node \\- one node of a Blixard cluster\n"
+      ".SH SYNOPSIS\n"
+      ".B blixard node\n"
+      "[\\-\\-config FILE] [FLAG...]\n"
+      ".SH DESCRIPTION\n"
+      "Each host runs one node. The service\n"
+      ".B blixard\n"
+      "starts it with /etc/blixard/node.toml and keeps its data in /var/lib/blixard.\n"
+      ".B systemctl reload blixard\n"
+      "applies a changed file; if the file is wrong, the node keeps its current settings. VMs keep "
+      "running while the node is restarted.\n"
+      ".SH SETTINGS\n"
+      "Each setting is a flag, a variable (BLIXARD_DATA_DIR) and a key of the file (data_dir). "
+      "Flags win over variables, and variables win over the file.\n";
   for (const auto& s : setting_table())
     out += item("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value),
                 s.help);

@@ -105,7 +105,7 @@ class Addresses(Case):
         second.start()
         eventually(
             "the log says so",
-            lambda: f"nobody answers as node 2 at {old}" in first.log()
+            lambda: f"this node cannot reach node 2 at {old}" in first.log()
             and "--join HOST:PORT" in first.log(),
         )
         first.terminate()

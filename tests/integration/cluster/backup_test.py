@@ -180,8 +180,8 @@ class Backup(Case):
         for content, said in (
             (whole[:-20], "bad is damaged: it ends too early"),
             (changed, "bad is damaged: its content is not what was written"),
-            (b"blixard", "bad is damaged: it does not begin as a snapshot does"),
-            (newer, "bad has a newer format than this program knows"),
+            (b"blixard", "bad is damaged: it does not start with a snapshot header"),
+            (newer, "bad has a newer format than this version supports"),
         ):
             bad.write_bytes(content)
             code, err, nothing = self.restore(bad, "nothing")
@@ -195,8 +195,8 @@ class Backup(Case):
         for words, said in (
             ((), "there is no file to restore"),
             ((str(file),), "--data-dir is missing"),
-            ((str(file), "more", "--data-dir", "d"), "one file is restored"),
-            ((str(file), "--data-dir", "d", "--id", "0"), "a node's id is not 0"),
+            ((str(file), "more", "--data-dir", "d"), "only one file can be restored"),
+            ((str(file), "--data-dir", "d", "--id", "0"), "a node's id cannot be 0"),
             ((str(file), "--data-dir", "d", "--id", "x"), '--id: "x" is not a whole number'),
             ((str(file), "--datadir", "d"), "did you mean --data-dir"),
         ):

@@ -45,7 +45,7 @@ class Recover(Case):
             )  # fmt: skip
             os.close(theirs)
             said = b""
-            while not said.endswith(b"to go on: "):
+            while not said.endswith(b"to continue: "):
                 said += terminal.read(1)
             terminal.write(answer.encode() + b"\n")
             try:
@@ -105,7 +105,7 @@ class Recover(Case):
         for node in nodes:
             self.assertEqual(node.process.wait(PATIENCE), 6)
             last = node.log().splitlines()[-1]
-            for said in ("has ended", f"not talk to members of cluster {old}", "--join HOST:PORT"):
+            for said in ("has been replaced", f"not talk to members of cluster {old}", "--join HOST:PORT"):
                 self.assertIn(said, last)
 
     # ------------------------------------------------------------------ the way back

@@ -123,10 +123,10 @@ class FaultPoints(Case):
             "a process that no longer turns over is not live",
             lambda: fetch(node.metrics, "/livez")[0] == 503,
         )
-        self.assertIn("main loop has stood still", fetch(node.metrics, "/livez")[1])
+        self.assertIn("main loop has been stuck", fetch(node.metrics, "/livez")[1])
         node.kill()
         eventually("nor is one whose log hangs", lambda: fetch(stuck.metrics, "/livez")[0] == 503)
-        self.assertIn("log's loop has stood still", fetch(stuck.metrics, "/livez")[1])
+        self.assertIn("log's loop has been stuck", fetch(stuck.metrics, "/livez")[1])
 
     def node_whose_log_hangs(self):
         """A cluster of its own."""
