@@ -26,7 +26,7 @@ TODAY = BIN
 )
 class MixedVersions(Case):
     def start(self, *programs):
-        cluster = Cluster(self.folder, ["--backend", "process", "--vcpus", "8"])
+        cluster = Cluster(self.folder, ["--backend", "process", "--vcpus", "16"])
         self.clusters.append(cluster)
         for program in programs:
             cluster.program = program
@@ -68,7 +68,7 @@ class MixedVersions(Case):
         image.write_bytes(b"\1" * 4096)
         with Session([cluster.node(2)]) as client:
             for expected, line in (
-                ("ok", f"vm create {tag} --memory 32M --disk 1M --command 'sleep 600' --stopped"),
+                ("ok", f"vm create {tag} --memory 32M --disk 1M --stopped"),
                 ("ok", f"vm create {tag}-ends --memory 32M --command true"),
                 ("ok", f"vm create {tag}-dies --memory 32M --command false --backoff 1"),
                 ("ok", f"disk create {tag}-d --size 1M"),
@@ -96,9 +96,10 @@ class MixedVersions(Case):
                 ("ok", f"quota delete {tag}"),
                 ("fail", f"quota delete {tag}"),
                 ("ok", f"vm set {tag} --memory 48M --label a=b"),
-                ("fail", f"vm set {tag} --vcpus 64"),
+                ("fail", f"vm set {tag}-b0 --vcpus 64"),
                 ("fail", f"vm move {tag}-b0 --to 2"),
-                ("ok", f"vm move {tag}-a0"),
+                ("ok", f"vm create {tag}-moves --memory 32M --command 'sleep 600'"),
+                ("ok", f"vm move {tag}-moves"),
                 ("fail", "image delete none"),
                 ("ok", "cluster set --voters 3"),
                 ("fail", "cluster set --voters 4"),
@@ -107,7 +108,8 @@ class MixedVersions(Case):
                 ("ok", f"vm delete {tag}"),
             ):
                 answer = client.ask(line, client=tag, seq=client.next_id + 1)
-                self.assertEqual(answer["op"], expected, (line, answer))
+                with self.subTest(line):
+                    self.assertEqual(answer["op"], expected, answer.get("error"))
         cluster.ok("image", "add", tag, str(image))
         cluster.ok("image", "delete", tag)
         cluster.ok("wait", "vm", f"{tag}-ends", "--for=stopped")
