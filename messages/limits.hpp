@@ -1,4 +1,4 @@
-// Every limit of the system in one place, with its unit and why it is what it is. Relations between
+// The limits that several parts share, each with its unit and why it is what it is. Relations between
 // them are asserted here; the behaviour at each limit has a test beside the code that enforces it.
 #pragma once
 
