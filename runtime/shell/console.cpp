@@ -57,7 +57,8 @@ class session {
     if (const auto text = inv_.value("--timeout")) {
       const auto ms = parse_duration_ms(*text);
       if (!ms || *ms == 0)
-        return result_of(make_error(errc::invalid_argument, "--timeout: how long?"));
+        return result_of(
+            make_error(errc::invalid_argument, "--timeout must be a duration of more than 0"));
       c.timeout_ms = static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
     }
     const auto question = build::vm_show(inv_, c);
@@ -68,7 +69,7 @@ class session {
     std::optional<raw_terminal> terminal;
     if (on_terminal_) {
       say("the console of " + inv_.args[0] + ": Ctrl-] leaves it" +
-          (reads_only_ ? "; nothing that you type gets there" : ""));
+          (reads_only_ ? "; nothing that you type is sent" : ""));
       terminal.emplace(ends_.in,
                        has_terminal_ ? raw_terminal::mode::keys : raw_terminal::mode::lines,
                        ends_.in_own_process);
@@ -141,14 +142,14 @@ class session {
     read_by_leader_ = false;
     if (std::exchange(is_lost_, false)) say(inv_.args[0] + " can be reached again");
     if (!r.answer->has_console()) {
-      end_ = result_of(make_error(errc::unsupported, "the VM's node knows no consoles yet",
-                                  "update its program, or use vm logs"));
+      end_ = result_of(make_error(errc::unsupported, "the VM's node does not support consoles yet",
+                                  "update that node, or use vm logs"));
       return;
     }
     const auto& piece = r.answer->console();
     const auto before = std::exchange(told_by_, r.node);
     if (before && before != r.node && next_) {
-      say(inv_.args[0] + " went from node " + to_string(before) + " to node " + to_string(r.node) +
+      say(inv_.args[0] + " moved from node " + to_string(before) + " to node " + to_string(r.node) +
           "; its console there:");
       next_.reset();
       return;
@@ -183,7 +184,7 @@ class session {
     }
     if (code != errc::overloaded && !std::exchange(is_lost_, true))
       say("no answer about " + inv_.args[0] + " (" + r.failure.message +
-          "); it goes on when somebody answers");
+          "); output resumes when a node answers");
     read_at_ms_ =
         system_clock().mono_ms + std::max<std::uint64_t>(again_ms, r.failure.retry_after_ms);
   }

@@ -93,8 +93,9 @@ class driver {
 
   /// Nodes hear that nobody waits any more, if they can be reached at once.
   command_result give_up() {
-    auto end = result_of(make_error(errc::cancelled, "interrupted",
-                                    calls_.empty() ? "" : "what was sent may still happen"));
+    auto end =
+        result_of(make_error(errc::cancelled, "interrupted",
+                             calls_.empty() ? "" : "requests already sent may still take effect"));
     if (shows_progress_) hooks_.progress({});
     for (const auto id : calls_) port_.cancel(id);
     calls_.clear();

@@ -61,7 +61,7 @@ tl::expected<std::vector<std::string>, error> words_of(const json& cmd) {
   std::vector<std::string> out;
   if (!cmd.is_array()) return refuse_line("cmd is neither text nor an array of words");
   for (const auto& word : cmd) {
-    if (!word.is_string()) return refuse_line("cmd holds something that is not text");
+    if (!word.is_string()) return refuse_line("cmd contains something that is not text");
     out.push_back(word.get<std::string>());
   }
   return out;
@@ -82,10 +82,10 @@ tl::expected<void, error> check_members(const json& line) {
       return refuse_line("unknown member \"" + key + "\"", std::string(members_hint));
   if (!line.contains("cmd")) return refuse_line("cmd is missing", std::string(members_hint));
   if (line.contains("client") != line.contains("seq"))
-    return refuse_line("client and seq belong together");
+    return refuse_line("client and seq must be given together");
   if (line.contains("client") &&
       (!line.at("client").is_string() || line.at("client").get_ref<const std::string&>().empty()))
-    return refuse_line("client is not a text, or is an empty one");
+    return refuse_line("client must be a non-empty string");
   return {};
 }
 

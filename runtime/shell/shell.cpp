@@ -228,7 +228,7 @@ class shell {
   line_end run_line(const std::string& line) {
     // Keys and values may be any bytes; a text in another encoding is sooner a mistake.
     if (terminal_ == nullptr && !is_utf8(line) && !std::exchange(told_of_bytes_, true))
-      tell("what is not UTF-8 is taken byte by byte; text is to be saved as UTF-8");
+      tell("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
     const auto words =
         typed_line(line).and_then([](std::string_view typed) { return split_words(typed); });
     if (!words) return complain(words.error());

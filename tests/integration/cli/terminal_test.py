@@ -135,7 +135,7 @@ class Terminal(unittest.TestCase):
             shell.expect("kv put hang")
             shell.send(CTRL_C)
             shell.expect("cancelled")
-            shell.expect("may still happen")
+            shell.expect("may still take effect")
         finally:
             self.node.resume()
         shell.expect("> ")

@@ -114,7 +114,7 @@ TEST_F(shell_test, the_last_line_needs_no_line_end) {
 TEST_F(shell_test, who_saved_a_script_in_another_encoding_hears_of_it) {
   EXPECT_EQ(run("kv get M\xFCller\nkv get M\xFCller\n"), 0);
   EXPECT_EQ(read("err"),
-            "note: what is not UTF-8 is taken byte by byte; text is to be saved as UTF-8\n");
+            "note: input that is not UTF-8 is read as raw bytes; save text as UTF-8\n");
 }
 
 TEST_F(shell_test, a_script_is_text_as_editors_save_it) {
