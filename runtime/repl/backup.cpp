@@ -30,10 +30,10 @@ class backup final : public procedure {
     std::error_code unknown;
     const auto there = std::filesystem::status(path_, unknown);
     if (exists(there) && !is_regular_file(there))
-      return finish_with(
-          make_error(errc::invalid_argument,
-                     inv_.args[0] + (is_directory(there) ? " is a folder" : " is no file"),
-                     "a backup is one file"));
+      return finish_with(make_error(
+          errc::invalid_argument,
+          inv_.args[0] + (is_directory(there) ? " is a folder" : " is not a regular file"),
+          "a backup is one file"));
     if (auto begun = file_.begin(); !begun) return finish_with(begun.error());
     request_context c;
     c.now_ms = now.wall_ms;
@@ -47,7 +47,8 @@ class backup final : public procedure {
     if (!got.ok()) {
       if (got.failure.code == errc::unsupported)
         got.failure.hint =
-            "an older program answered: ask an updated node, while one leads (cluster transfer N)";
+            "an older release answered: ask an updated node, with an updated leader (cluster "
+            "transfer N)";
       return finish_with(std::move(got));
     }
     const auto& piece = got.answer->backup();

@@ -103,7 +103,7 @@ tl::expected<std::uint64_t, error> number_flag(const invocation& i, std::string_
   if (!text) return absent;
   const auto n = parse_unsigned(*text, b.max);
   if (!n) return at_flag(flag, n.error());
-  if (*n < b.min) return refuse(std::string(flag) + " is at least " + std::to_string(b.min));
+  if (*n < b.min) return refuse(std::string(flag) + " must be at least " + std::to_string(b.min));
   return *n;
 }
 
@@ -112,7 +112,7 @@ tl::expected<std::uint64_t, error> size_flag(const invocation& i, std::string_vi
   if (!text) return 0;
   const auto n = parse_amount(*text);
   if (!n) return at_flag(flag, n.error());
-  if (*n == 0) return refuse(std::string(flag) + " is more than 0");
+  if (*n == 0) return refuse(std::string(flag) + " must be more than 0");
   return *n;
 }
 

@@ -50,7 +50,7 @@ tl::expected<std::uint32_t, error> failover_after(const invocation& i) {
   constexpr std::uint64_t most = limits::failover_after_max.count();
   const auto seconds = (*ms + 999) / 1000;
   if (seconds < least || seconds > most)
-    return tl::unexpected(make_error(errc::invalid_argument, "--failover-after is from " +
+    return tl::unexpected(make_error(errc::invalid_argument, "--failover-after must be from " +
                                                                  std::to_string(least) + "s to " +
                                                                  std::to_string(most / 60) + "m"));
   return static_cast<std::uint32_t>(seconds);
@@ -62,7 +62,7 @@ result cluster_set(const invocation& i, const request_context& c) {
   const auto failover = failover_after(i);
   if (!failover) return tl::unexpected(failover.error());
   if (*voters == 0 && *failover == 0)
-    return refuse("nothing is set", "such as `cluster set --voters 5`");
+    return refuse("no setting is given", "such as `cluster set --voters 5`");
   pb::Command command;
   auto& settings = *command.mutable_cluster_set();
   if (*voters != 0) settings.set_voters(static_cast<std::uint32_t>(*voters));
@@ -223,11 +223,11 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
     head.add("failover", "after " + std::to_string(s.failover_after_seconds()) + " s");
   if (!behind.empty())
     head.add("level", std::to_string(s.level()) + ", until node " +
-                          names.of({behind.begin(), behind.end()}) + " has the new program");
+                          names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
   for (const auto& m : s.members())
     if (m.certificate_ends() != 0)
-      head.add("certificate", "of node " + names.of(m.id()) + " ends " +
+      head.add("certificate", "of node " + names.of(m.id()) + " expires " +
                                   format_utc(m.certificate_ends() * 1000) + ": replace it");
   return head.str() + "\n" + members_text(s, shows_all_columns(inv, columns));
 }
@@ -318,7 +318,7 @@ const noun& cluster_noun() {
            command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
                         "cluster snapshot", action::request, cluster_snapshot},
            command_spec{"cluster", "backup", backup_args, no_flags,
-                        "save the state of the cluster, without VMs' disks, in a file here",
+                        "save the state of the cluster, without VMs' disks, in a local file",
                         "cluster backup today.blx", action::request, cluster_backup, make_backup}},
       .views = {{pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {

@@ -106,7 +106,7 @@ result disk_delete(const invocation& i, const request_context& c) {
   const auto id = id_of(i.arg(0));
   pb::Command command;
   if (id.empty()) {
-    if (i.has("--node")) return refuse("--node is for files that were set aside, by their id");
+    if (i.has("--node")) return refuse("--node works only with the id of a set-aside file");
     if (auto ok = name_disk(i, *command.mutable_disk_delete()); !ok)
       return tl::unexpected(ok.error());
     return propose(frame_kind::command, command, c);

@@ -89,7 +89,7 @@ class departure {
   std::optional<std::uint64_t> runs_since_ms_;
   std::optional<std::uint64_t> fails_since_ms_;
   std::uint64_t node_ = 0;  // where it failed last
-  std::string why_ = "it ends again and again";
+  std::string why_ = "it keeps exiting";
 };
 
 class drain final : public procedure {
@@ -161,7 +161,7 @@ class drain final : public procedure {
       return finish_with(make_error(errc::invalid_state,
                                     "without node " + inv_.args[0] + " only " +
                                         std::to_string(left) + " of " + std::to_string(voters) +
-                                        " voting members are there, and no majority",
+                                        " voting members are available, which is not a majority",
                                     "bring the others back first, or add --force"));
     return look(now);
   }
@@ -170,8 +170,8 @@ class drain final : public procedure {
     if (at_ == stage::votes) at_ = stage::before;
     if (until_.passed(now))
       return finish_with(
-          result_of(make_error(errc::timeout, "time was up: " + said_,
-                               "it goes on draining: `node show " + inv_.args[0] + "`")));
+          result_of(make_error(errc::timeout, "timed out: " + said_,
+                               "the drain continues: `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
     here_ = stay_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ = some_names{};
     room_ = elsewhere{};
@@ -228,8 +228,8 @@ class drain final : public procedure {
     if (!inv_.has("--leave"))
       return finish_with(
           result_of(make_error(errc::unplaceable, why,
-                               "it goes on draining: make room, or `node undrain " + inv_.args[0] +
-                                   "`; --leave does not wait for what has no room")));
+                               "the drain continues: make room, or `node undrain " + inv_.args[0] +
+                                   "`; --leave skips what fits nowhere else")));
     auto out = finish_with(told_);
     out.note = why;
     return out;
@@ -271,7 +271,7 @@ class drain final : public procedure {
     if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
     if (seen.is_lost() && !lost_)
       lost_ = make_error(errc::invalid_state, name + " does not run" + seen.where_and_why(),
-                         "the drain goes on; `" +
+                         "the drain continues; `" +
                              command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
                              "` says more");
     return true;
@@ -296,8 +296,8 @@ class drain final : public procedure {
     if (!stay_.empty())
       out = stay_.text() + from +
             (others_.empty()
-                 ? ": no other node is there"
-                 : ": pinned to it, or with a disk that is there alone and cannot be copied now");
+                 ? ": no other node is available"
+                 : ": pinned to it, or a disk has its only copy there and cannot be copied now");
     if (!stay_copies_.empty())
       out += (out.empty() ? "copies of disks of " : "; copies of disks of ") + stay_copies_.text() +
              from + ": the VM is stopped, or no other node can have one";

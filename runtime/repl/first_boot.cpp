@@ -159,16 +159,17 @@ checked check_yaml(std::string_view text) {
   for (bool more = true; more;) {
     yaml_event_t event;
     if (yaml_parser_parse(&parser, &event) == 0)
-      return refuse("is no YAML, and a guest would leave all of it out: line " +
+      return refuse("is not valid YAML, so the guest would ignore all of it: line " +
                         std::to_string(parser.problem_mark.line + 1) + ", column " +
                         std::to_string(parser.problem_mark.column + 1) + ": " +
                         (parser.problem == nullptr ? "cannot be read" : parser.problem),
-                    "YAML is indented by blanks, never by tabs; brackets and quotes are closed");
+                    "indent with spaces, not tabs; close all brackets and quotes");
     const auto type = event.type;
     yaml_event_delete(&event);
     if (std::exchange(looks_at_root, false) && type != YAML_MAPPING_START_EVENT &&
         type != YAML_DOCUMENT_END_EVENT)
-      return refuse("has no settings in its #cloud-config", "each is a line KEY: VALUE");
+      return refuse("has no settings in its #cloud-config",
+                    "write each setting as a line KEY: VALUE");
     looks_at_root = type == YAML_DOCUMENT_START_EVENT;
     more = type != YAML_STREAM_END_EVENT;
   }
@@ -179,7 +180,7 @@ checked add_user_data(const invocation& i, pb::FirstBoot& to) {
   const auto name = i.value("--user-data");
   if (!name) return {};
   if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
-    return refuse("--user-data takes the place of what --user and --password-hash say",
+    return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
                   "write users: into the user data, or leave it out");
   const auto text = text_of_file("--user-data", *name);
   if (!text) return tl::unexpected(text.error());
@@ -232,12 +233,13 @@ tl::expected<std::vector<std::string>, error> public_keys(std::string_view text)
     while (line.ends_with(' ') || line.ends_with('\t')) line.remove_suffix(1);
     if (line.empty() || line.starts_with('#')) continue;
     if (line.starts_with("---- BEGIN SSH2"))
-      return refuse("has a key in another form", "`ssh-keygen -i -f FILE` writes it as OpenSSH's");
+      return refuse("has a key that is not in OpenSSH format",
+                    "`ssh-keygen -i -f FILE` converts it");
     if (begins_with_any(line, {"-----BEGIN", "PuTTY-User-Key-File"}))
-      return refuse("is a private key", "give the public one, FILE.pub as a rule");
+      return refuse("is a private key", "give the public key, usually FILE.pub");
     if (!has_whole_key(line))
       return refuse(
-          "has no public key in line " + std::to_string(number) + ", or one that is not whole",
+          "has no public key in line " + std::to_string(number) + ", or an incomplete one",
           "each line is a key as in FILE.pub: ssh-ed25519 AAAA... COMMENT");
     out.emplace_back(line);
   }
@@ -253,8 +255,8 @@ checked check_user_data(std::string_view text) {
           text, {"#!", "#cloud-config-archive", "#cloud-boothook", "#include", "#part-handler",
                  "## template: jinja", "Content-Type:", "MIME-Version:"}))
     return {};
-  return refuse("is nothing that cloud-init knows by its first line",
-                "that is #cloud-config, #! of a script, or the head of a MIME message");
+  return refuse("does not start with a line that cloud-init recognizes",
+                "start it with #cloud-config, #! for a script, or a MIME header");
 }
 
 checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
@@ -271,8 +273,9 @@ checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
   if (const auto name = i.value("--user")) to.set_user(*name);
   if (const auto hash = i.value("--password-hash")) {
     if (!hash->starts_with('$') || std::ranges::count(*hash, '$') < 3)
-      return refuse("--password-hash is no hash of a password",
-                    "`openssl passwd -6` makes one; write it in '...', since it has $ in it");
+      return refuse(
+          "--password-hash is not a password hash",
+          "`openssl passwd -6` makes one; put it in single quotes, because it contains $");
     to.set_password_hash(*hash);
   }
   if (i.has("--ssh-password")) to.set_ssh_password(true);

@@ -25,7 +25,7 @@ inline constexpr flag_spec with_label{
     .repeated = true};
 inline constexpr flag_spec limit{.name = "--limit", .value = "N", .help = "at most N [10000]"};
 inline constexpr flag_spec after{
-    .name = "--after", .value = "NEXT", .help = "continue a list: `next` of the answer before"};
+    .name = "--after", .value = "NEXT", .help = "continue a list: `next` of the previous answer"};
 inline constexpr flag_spec wide{.name = "--wide", .help = "show technical columns, too"};
 inline constexpr flag_spec yes{.name = "--yes", .help = "do not ask for confirmation"};
 

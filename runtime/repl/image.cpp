@@ -33,7 +33,7 @@ constexpr std::array add_flags{
     flag_spec{.name = "--sha512", .value = "HEX", .help = "SHA-512 of the file"},
     flag_spec{.name = "--sums",
               .value = "FILE",
-              .help = "file here that lists its checksum, such as SHA512SUMS",
+              .help = "local file that lists its checksum, such as SHA512SUMS",
               .kind = completes::file},
     time_limit};
 constexpr std::array list_flags{limit, after, stale};
@@ -51,7 +51,7 @@ tl::expected<std::string, error> sum_of(const invocation& i, std::string_view fr
   for (const std::string_view flag : {"--sha256", "--sha512", "--sums"}) {
     const auto given = i.value(flag);
     if (!given) continue;
-    if (!out.empty()) return refuse("one sum is enough: give --sha256, --sha512 or --sums");
+    if (!out.empty()) return refuse("give only one of --sha256, --sha512 or --sums");
     const bool is_file = flag == "--sums";
     const auto text = is_file ? text_of_file(flag, *given) : *given;
     if (!text) return tl::unexpected(text.error());
@@ -168,7 +168,7 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");
   if (from.empty() == !on_node)
-    return refuse("an image is made from one file: a file here, a URL, or --on-node FILE",
+    return refuse("an image is made from one file: a local file, a URL, or --on-node FILE",
                   "such as image add debian12 ./debian.qcow2");
   if (on_node && !on_node->starts_with('/'))
     return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
@@ -179,7 +179,7 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (is_url && out.hash().empty())
     return refuse(
         "a URL needs --sha256 or --sha512",
-        "whoever offers the image tells it, too; --sums takes the file that it stands in");
+        "the image's publisher lists the checksum; --sums reads it from a file such as SHA512SUMS");
   if (is_url) out.set_url(std::string{from});
   if (on_node) out.set_path(*on_node);
   return out;

@@ -63,7 +63,7 @@ class image_add final : public procedure {
   task::step take_name(command_result got) {
     if (got.ok())
       return finish_with(result_of(
-          make_error(errc::already_exists, "there is an image '" + inv_.args[0] + "'",
+          make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
                      "choose another name, or `image delete " + inv_.args[0] + "` first")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});

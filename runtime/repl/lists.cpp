@@ -73,7 +73,7 @@ std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std
 
 error no_place(std::string_view list) {
   return make_error(errc::invalid_argument, "--after is not from an answer to " + std::string(list),
-                    "it takes the `next` of the answer before, with the same flags");
+                    "it takes the `next` of the previous answer, with the same flags");
 }
 
 // ---------------------------------------------------------------- vm list --sort

@@ -110,8 +110,8 @@ pb::Restored machine_in(const json& j) {
 build::checked check_name(const manifest::file& f) {
   if (f.id != 0 || f.disk.empty() || ::access(manifest_of(f.path).c_str(), F_OK) != 0) return {};
   return refuse(
-      f.path + " is the backup of another VM by now, which took the place of disk '" + f.disk + "'",
-      "`image add NAME FILE` takes the VM's own disk alone", errc::conflict);
+      f.path + " held disk '" + f.disk + "', but the backup of another VM has overwritten it",
+      "`image add NAME FILE` imports only the VM's own disk", errc::conflict);
 }
 
 build::checked check_file(const manifest::file& f) {
@@ -122,18 +122,18 @@ build::checked check_file(const manifest::file& f) {
   if (!first) return tl::unexpected(first.error());
   const auto head = qcow2_head_of(*first);
   if (!head)
-    return refuse(f.path + " is no backup of a disk",
+    return refuse(f.path + " is not a disk backup",
                   "`backup create VM FILE` makes one; `image add NAME FILE` takes other disks");
   if (f.id != head->id || (f.disk_bytes != 0 && f.disk_bytes != head->disk_bytes))
-    return refuse(f.path + " is of another backup than its manifest",
-                  "the two were made, or copied, at different times: bring the files of one backup "
-                  "together",
+    return refuse(f.path + " and its manifest belong to different backups",
+                  "the two were made, or copied, at different times: use files of the same "
+                  "backup",
                   errc::conflict);
   const auto size = static_cast<std::uint64_t>(info.st_size);
   if (f.bytes == 0 || f.bytes == size) return check_name(f);
   return refuse(f.path + " has " + std::to_string(size) + " bytes, and had " +
                     std::to_string(f.bytes) + " when it was made",
-                "it is not whole: copy it again", errc::conflict);
+                "it is incomplete: copy it again", errc::conflict);
 }
 
 }  // namespace
@@ -174,8 +174,8 @@ tl::expected<manifest, error> read_manifest(const std::string& path) {
   const auto text = read_file(manifest_of(path));
   const auto j = json::parse(text.value_or(""), nullptr, false);
   if (!j.is_object() || !j.contains("spec"))
-    return refuse(manifest_of(path) + " is not there, or does not say what VM it was",
-                  "`image add NAME FILE` takes the disk alone", errc::not_found);
+    return refuse(manifest_of(path) + " is missing, or does not contain the VM's settings",
+                  "`image add NAME FILE` imports only the disk", errc::not_found);
   manifest out;
   google::protobuf::util::JsonParseOptions how;
   how.ignore_unknown_fields = true;  // of a newer program
@@ -185,7 +185,8 @@ tl::expected<manifest, error> read_manifest(const std::string& path) {
   out.files.push_back(file_in(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
-    if (!is_dns_label(disk)) return refuse(manifest_of(path) + " names no attached disk");
+    if (!is_dns_label(disk))
+      return refuse(manifest_of(path) + " has an invalid name for an attached disk");
     out.files.push_back(attached_in(one, path, disk));
   }
   return out;

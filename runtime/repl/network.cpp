@@ -70,7 +70,7 @@ result create(const invocation& i, const request_context& c) {
   if (i.has("--subnet") == i.has("--bridge"))
     return refuse("a network needs --subnet, or --bridge instead", "such as --subnet 10.88.0.0/24");
   if (i.has("--vlan") && !i.has("--bridge"))
-    return refuse("--vlan is about what is behind a bridge", "give --bridge as well");
+    return refuse("--vlan works only on a bridge", "give --bridge as well");
   pb::Command command;
   fill(i, *command.mutable_network_create());
   // The state takes them apart (runtime/state/networks.cpp).
@@ -89,7 +89,7 @@ result set(const invocation& i, const request_context& c) {
        {std::pair{"--subnet", n::kSubnetFieldNumber}, std::pair{"--dns", n::kDnsFieldNumber},
         std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber}})
     if (i.has(flag)) change.add_fields(static_cast<std::uint32_t>(field));
-  if (change.fields().empty()) return refuse("nothing to change is given", "such as --dns 9.9.9.9");
+  if (change.fields().empty()) return refuse("no setting is given", "such as --dns 9.9.9.9");
   return propose(frame_kind::command, command, c);
 }
 

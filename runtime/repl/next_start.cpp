@@ -80,7 +80,7 @@ std::string next_start_text(const pb::Vm& vm) {
   add_next(vm, out);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.say("on another node: '" +
-            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) + "' takes it there");
+            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) + "' moves it there");
   return out.text();
 }
 

@@ -20,10 +20,10 @@ constexpr std::array node_list_flags{with_label, limit, after, stale};
 constexpr std::array drain_flags{
     flag_spec{.name = "--leave",
               .help = "leave behind what cannot move, and do not wait for copies of disks"},
-    flag_spec{.name = "--force", .help = "drain even if the other nodes are no majority"},
+    flag_spec{.name = "--force", .help = "drain even if the other nodes are not a majority"},
     flag_spec{.name = "--settle",
               .value = "DURATION",
-              .help = "moved VMs must run this long [10s with a system of their own, else 0]"}};
+              .help = "moved VMs must run this long [10s if they have their own OS, else 0]"}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {

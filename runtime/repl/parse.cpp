@@ -93,11 +93,11 @@ std::string typographic_hint(std::span<const std::string> words) {
   for (const std::string_view word : words) {
     for (const std::string_view quote : {"“", "”", "„", "‘", "’"})
       if (word.starts_with(quote) || word.ends_with(quote))
-        return std::string{quote} + " is no quote here: type \" or '";
+        return std::string{quote} + " is a typographic quote: type \" or '";
     for (const std::string_view dash : {"–", "—"})
-      if (word.starts_with(dash)) return std::string{dash} + " begins no flag: type --";
+      if (word.starts_with(dash)) return std::string{dash} + " is a typographic dash: type --";
     if (word.find("\u00a0") != std::string_view::npos)
-      return "there is a no-break space in it: type a blank";
+      return "it contains a no-break space: type a normal space";
   }
   return {};
 }
@@ -201,7 +201,7 @@ class reader {
     if (flag.bytes) return {};
     if (!is_utf8(value)) return refuse(name + " is not UTF-8", "write it in UTF-8");
     if (value.find('\0') != std::string::npos)  // a program would see what stands before it
-      return refuse(name + " has a NUL character in it", "leave it out: a text cannot have one");
+      return refuse(name + " contains a NUL character", "remove it: text cannot contain one");
     return {};
   }
 
@@ -249,7 +249,7 @@ class reader {
     const bool takes_rest = !args.empty() && args.back().rest;
     if (out_.args.size() > args.size() && !takes_rest && !several)
       return refuse("unexpected word \"" + shortened(out_.args[args.size()]) + "\"",
-                    short_usage() + "; quote words that hold blanks");
+                    short_usage() + "; quote words that contain spaces");
     for (std::size_t i = 0; i < std::min(args.size(), out_.args.size()); ++i) {
       if (args[i].kind != completes::choice) continue;
       const flag_spec as_flag{

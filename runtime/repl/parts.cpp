@@ -39,7 +39,7 @@ std::string rejected_text(const google::protobuf::RepeatedPtrField<pb::NodeReaso
 std::string more_text(bool truncated, const std::string& next) {
   if (!truncated) return {};
   if (next.empty()) return "there are more\n";
-  if (!is_utf8(next)) return "there are more: `next_base64` of -o json is what --after takes\n";
+  if (!is_utf8(next)) return "there are more: give --after the key in `next_base64` of -o json\n";
   return "there are more: --after " + quote_word(next) + "\n";
 }
 

@@ -72,7 +72,8 @@ checked add_ports(const invocation& i, pb::Rule& rule) {
     const auto last =
         dash == std::string_view::npos ? first : parse_unsigned(text.substr(dash + 1), 65535);
     if (!first || !last || *first == 0 || *last < *first)
-      return refuse("--port: " + build::quoted(text) + " is no port", "such as 443 or 8000-8100");
+      return refuse("--port: " + build::quoted(text) + " is not a port",
+                    "such as 443 or 8000-8100");
     auto& range = *rule.add_ports();
     range.set_first(static_cast<std::uint32_t>(*first));
     range.set_last(static_cast<std::uint32_t>(*last));

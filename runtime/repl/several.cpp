@@ -189,7 +189,7 @@ class several final : public procedure {
       work =
           std::make_unique<task>(command_for(names_[i]), operation_id{}, until_.left_ms(now), who_);
       if (until_.passed(now))
-        take(i, finish_with(make_error(errc::cancelled, "time was up before its turn")), now, out);
+        take(i, finish_with(make_error(errc::cancelled, "timed out before its turn")), now, out);
       else
         take(i, work->start(now), now, out);
     }

@@ -49,7 +49,7 @@ tl::expected<wanted_snapshot, error> wanted_by(const invocation& i) {
   const auto whole = snapshot_meant(i, i.arg(0));
   if (!whole)
     return refuse(build::quoted(i.arg(0)) + " names no snapshot of a VM",
-                  "say of which VM, such as web@before-update");
+                  "name the VM too, such as web@before-update");
   if (i.has("--tenant") && whole->tenant != tenant_of(i))
     return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
                   "leave out --tenant, or the tenant in the name");
@@ -92,10 +92,10 @@ class snapshot_create final : public procedure {
     auto got = result_of(r);
     if (got.ok())
       return finish_with(result_of(make_error(
-          errc::already_exists, "there is an image '" + wanted_->name + "'",
+          errc::already_exists, "image '" + wanted_->name + "' already exists",
           inv_.args.size() == 1 ? "choose another name, or delete that one first"
                                 : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
-                                      "` has that name for this VM alone")));
+                                      "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     auto& take = *what.mutable_snapshot();

@@ -59,9 +59,9 @@ tl::unexpected<error> no_sum(std::size_t digits) {
   const char* const hint = "`sha256sum FILE` and `sha512sum FILE` print them";
   if (digits == md5_digits || digits == sha1_digits)
     return build::refuse(std::string{"is an "} + (digits == md5_digits ? "MD5" : "SHA-1") +
-                             " sum, which proves nothing: a sha256 or sha512 is needed",
+                             " sum, which is not secure: a sha256 or sha512 is needed",
                          hint);
-  return build::refuse("has no sha256 (64 hexadecimal digits) nor sha512 (128)", hint);
+  return build::refuse("has no sha256 (64 hexadecimal digits) or sha512 (128)", hint);
 }
 
 }  // namespace
@@ -86,8 +86,8 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
       best = &sum;
   if (best == nullptr && sums.size() == 1) best = &sums.front();
   if (best != nullptr) return bytes_of_hex(best->digits);
-  return build::refuse("has " + std::to_string(sums.size()) + " sums, and none of " +
-                           (name.empty() ? "them says which it is" : std::string{name}),
+  return build::refuse("has " + std::to_string(sums.size()) + " sums, and none for " +
+                           (name.empty() ? "this image" : std::string{name}),
                        "write only the digits, or a line of that file");
 }
 

@@ -31,9 +31,9 @@ tl::expected<void, error> check_size(const request& r) {
   const bool logged = r.kind == frame_kind::command || r.kind == frame_kind::planned;
   const auto most = logged ? limits::command_max_bytes : limits::frame_max_bytes;
   if (r.body.size() <= most) return {};
-  return tl::unexpected(make_error(
-      errc::too_large, "the command has " + std::to_string(r.body.size()) + " bytes",
-      "one has at most " + std::to_string(most) + " bytes, with everything that is in it"));
+  return tl::unexpected(
+      make_error(errc::too_large, "the command has " + std::to_string(r.body.size()) + " bytes",
+                 "a command can have at most " + std::to_string(most) + " bytes in total"));
 }
 
 /// What a VM is when the command is done, for those that a person waits for; empty: at once.
@@ -102,8 +102,9 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
     broken_ = inner.error();
   else if (inner->spec->build == nullptr || inner->spec->act == action::wait_vm ||
            inner->has("--follow"))
-    broken_ = make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
-                         inner->has("--follow") ? "it goes on by itself, without watch" : "");
+    broken_ =
+        make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
+                   inner->has("--follow") ? "--follow already keeps running: leave out watch" : "");
   if (broken_) return;
   inner_ = std::move(*inner);
   if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
@@ -155,10 +156,10 @@ task::step task::ask(task_clock now) {
   // Not a command of the log, so there is no first answer to repeat; doing it twice unasked is
   // worse.
   if (!op_.client.empty() && r->kind == frame_kind::admin)
-    return finish(result_of(make_error(
-        errc::unsupported,
-        outer_.spec->name() + " takes no client and seq: repeated, it would be done twice",
-        "leave them out, and look at `cluster status` before you repeat it")));
+    return finish(result_of(
+        make_error(errc::unsupported,
+                   outer_.spec->name() + " takes no client and seq: a retry would run it twice",
+                   "leave them out, and look at `cluster status` before you repeat it")));
   step out{.what = step::kind::send};
   out.send.push_back(std::move(*r));
   return out;
@@ -243,8 +244,8 @@ task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto& name = inner_.args[0];
   const bool ended = phase == "stopped" || phase == "failed" || phase == "deleted";
   if (applied_ && ended)
-    return finish(result_of(
-        make_error(errc::invalid_state, name + " is " + phase + " meanwhile", says_more(inner_))));
+    return finish(
+        result_of(make_error(errc::invalid_state, name + " is now " + phase, says_more(inner_))));
   applied_ = true;
   if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
   if (const auto left = left_ms(now); left > 1)
@@ -261,7 +262,7 @@ task::step task::finish_logs(command_result r) {
   auto end = finish(std::move(r));
   if (lacks_older_lines(*end.result, inner_))
     end.note = "only the last " + std::to_string(end.result->answer->lines().lines_size()) +
-               " lines have room in one answer";
+               " lines fit in one answer";
   return end;
 }
 
@@ -275,7 +276,7 @@ task::step task::on_follow_reply(command_result r) {
     auto next = again_after(follow_poll_ms);
     if (!was_lost)
       next.note = "no answer about " + inner_.args[0] + " (" + r.failure.message +
-                  "); it goes on when somebody answers";
+                  "); output resumes when a node answers";
     return next;
   }
   auto next = r.answer->lines().next().empty() ? compare_last_lines(r) : go_on_following(r);
@@ -291,7 +292,7 @@ task::step task::go_on_following(command_result r) {
   const auto before = std::exchange(told_by_, r.node);
   inner_.flags["--after"] = {got.next()};
   if (got.skipped() && before != r.node)
-    next.note = inner_.args[0] + " went from node " + to_string(before) + " to node " +
+    next.note = inner_.args[0] + " moved from node " + to_string(before) + " to node " +
                 to_string(r.node) + "; its console there:";
   else if (got.skipped())
     next.note = "lines are missing here: they are not kept any more";

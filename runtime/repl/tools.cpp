@@ -36,7 +36,7 @@ constexpr std::array wait_flags{
     flag_spec{.name = "--timeout", .value = "S", .help = "give up after S seconds [60]"}, tenant};
 
 result metrics(const invocation& i, const request_context& c) {
-  if (!is_utf8(i.arg(0))) return refuse(quoted(i.arg(0)) + " is in no metric's name");
+  if (!is_utf8(i.arg(0))) return refuse("no metric's name contains " + quoted(i.arg(0)));
   pb::Query query;
   query.set_stale(true);
   query.mutable_metrics()->set_filter(std::string(i.arg(0)));
@@ -102,7 +102,7 @@ json hotpaths_json(const samples& values) {
 std::string metrics_text(const command_result& r, const invocation& inv) {
   const auto& lines = r.answer->lines().lines();
   if (inv.spec->verb == "hotpaths") return hotpaths_text(read_samples(lines));
-  if (lines.empty()) return "no metric's name has " + printable(inv.arg(0)) + "\n";
+  if (lines.empty()) return "no metric's name contains " + printable(inv.arg(0)) + "\n";
   std::string out;
   for (const auto& line : lines) out += line + "\n";
   return out;
@@ -138,7 +138,7 @@ const noun& tool_noun() {
                         "show hits and misses of this node's caches", "cache stats",
                         action::request, cache_stats},
            command_spec{"", "quit", no_args, no_flags,
-                        "leave the shell, as exit does; a remote node goes on", "quit",
+                        "leave the shell, as exit does; a remote node keeps running", "quit",
                         action::quit, nullptr}},
       .views = {
           {pb::Answer::kLinesFieldNumber,

@@ -46,7 +46,7 @@ tl::expected<void, error> upload::open() {
                                      path + ": " + system_text()));
   if (!S_ISREG(info.st_mode) || info.st_size == 0)
     return tl::unexpected(
-        make_error(errc::invalid_argument, path + " is no file with something in it"));
+        make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
   size_ = static_cast<std::uint64_t>(info.st_size);
   takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * block_bytes);
   id_ = id_of(path, info);

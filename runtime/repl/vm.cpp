@@ -41,7 +41,7 @@ constexpr std::array delete_flags{
     yes, tenant};
 constexpr std::array start_flags{
     flag_spec{.name = "--accept-loss",
-              .help = "do without disk copies that are away: use an older one, or an empty disk"},
+              .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
     by_label, tenant};
 constexpr std::array list_flags{
     with_label,
@@ -76,8 +76,9 @@ constexpr std::array explain_flags{reach, tenant, stale};
 constexpr std::array logs_flags{
     flag_spec{.name = "-n", .value = "N", .help = "the last N lines [100]"},
     flag_spec{.name = "--follow", .help = "also print new lines, until Ctrl-C"},
-    flag_spec{
-        .name = "--after", .value = "NEXT", .help = "only new lines: `next` of the answer before"},
+    flag_spec{.name = "--after",
+              .value = "NEXT",
+              .help = "only new lines: `next` of the previous answer"},
     tenant, stale};
 
 constexpr std::array console_flags{
@@ -176,8 +177,9 @@ std::string decision_text(const pb::Decision& d, const command_result& r, const 
   for (const auto& c : d.candidates()) {
     // Below 0: see "Placement" in runtime/state/README.md.
     out += "  node " + names.of(c.node()) + ": " +
-           (c.score() < 0 ? "only if no other fits: it gave this VM up, or its group is full there"
-                          : "score " + three_digits(c.score())) +
+           (c.score() < 0
+                ? "only if no other fits: it gave this VM up, or the VM's group is full there"
+                : "score " + three_digits(c.score())) +
            "\n";
   }
   out += rejected_text(d.rejected(), names);

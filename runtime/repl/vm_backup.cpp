@@ -90,7 +90,7 @@ checked check_place(const std::string& path) {
   const bool is_backup = fs::exists(manifest_of(path), unknown);
   if (is_backup || !fs::exists(path, unknown)) return {};
   if (fs::is_regular_file(path, unknown) && fs::file_size(path, unknown) == 0) return {};
-  return refuse(path + " is there, and is no VM's backup: " + manifest_of(path) + " is missing",
+  return refuse(path + " exists and is not a VM backup: " + manifest_of(path) + " is missing",
                 "it may be a disk of another backup: choose another name, or delete it first",
                 errc::conflict);
 }
@@ -243,7 +243,8 @@ class backup_create final : public procedure {
   tl::expected<void, error> keep(std::uint64_t at, const pb::FilePiece& piece) {
     const auto end = std::min(at + piece_bytes, disk().bytes());
     if (piece.offset() < at || piece.offset() + piece.data().size() > std::max(end, piece.offset()))
-      return tl::unexpected(make_error(errc::internal, "another piece came than was asked for"));
+      return tl::unexpected(
+          make_error(errc::internal, "the node sent the wrong piece of the backup"));
     if (piece.data().empty()) {  // nothing in it up to there
       next_ = std::max(next_, piece.offset() / piece_bytes * piece_bytes);
       return {};
@@ -356,7 +357,7 @@ class backup_create final : public procedure {
 const noun& backup_noun() {
   static const noun all{
       .commands = {{"backup", "create", create_args, backup_flags,
-                    "save a VM in a file here, while it runs, with its settings in FILE.json",
+                    "save a VM in a local file, while it runs, with its settings in FILE.json",
                     "backup create web web.qcow2", action::request, create,
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return within_time_limit(plan, std::make_unique<backup_create>(plan));

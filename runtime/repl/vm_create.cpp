@@ -99,8 +99,8 @@ class vm_creation final : public procedure {
         return take_image(got, now);
       case work::create:
         if (got.failure.code == errc::not_found && lacks_image_)
-          got.failure.hint =
-              "VM " + *inv_.value("--like") + " was made of it: --image IMAGE names another one";
+          got.failure.hint = "VM " + *inv_.value("--like") +
+                             " was created from that image: choose another with --image IMAGE";
         // Whatever keeps it from being made now, it may have been made before.
         if (got.ok() || is_passing(got) || !inv_.has("--if-missing"))
           return finish_with(std::move(got));
@@ -136,14 +136,14 @@ class vm_creation final : public procedure {
       return finish_with(make_error(
           errc::invalid_argument,
           "--like: the disk of VM " + other.spec().name() + " is a file that no other VM can have",
-          "--disk-image FILE says which one this VM has, or --image IMAGE what its disk begins "
-          "as"));
+          "give this VM its own file with --disk-image FILE, or an image with "
+          "--image IMAGE"));
     if (is_of_backup(other.spec().image()) && !has_beginning)
-      return finish_with(
-          make_error(errc::invalid_argument,
-                     "--like: VM " + other.spec().name() +
-                         " comes from a backup, which has its data and is no image for others",
-                     "--image IMAGE says what the disk of this VM begins as"));
+      return finish_with(make_error(errc::invalid_argument,
+                                    "--like: VM " + other.spec().name() +
+                                        " was restored from a backup, which contains its data and "
+                                        "cannot be an image for other VMs",
+                                    "choose an image for this VM with --image IMAGE"));
     const auto spec = spec_for(inv_, template_of(other));
     if (!spec) return finish_with(spec.error());
     if (spec->image().empty()) return ask_for(*spec, now);
@@ -187,7 +187,7 @@ class vm_creation final : public procedure {
     for (const auto flag : others) names += (names.empty() ? "" : ", ") + std::string{flag};
     refused_.failure.code = errc::already_exists;
     refused_.failure.message =
-        "VM " + shown_name(vm.spec()) + " exists, and is another one by " + names;
+        "VM " + shown_name(vm.spec()) + " already exists and differs in " + names;
     refused_.failure.hint = way_to(vm.spec(), others);
     return std::move(refused_);
   }
@@ -206,11 +206,11 @@ class vm_creation final : public procedure {
           std::ranges::find(set_flags(), flag, &flag_spec::name) != set_flags().end();
       if (!can_be_set || !inv_.has(flag))
         return "choose another name; `" + command_about("vm show", vm.tenant(), vm.name()) +
-               "` says what that one is";
+               "` shows the existing VM";
       for (const auto& value : inv_.values(flag))
         command += " " + std::string{flag} + (value.empty() ? "" : " " + quote_word(value));
     }
-    return "`" + command + "` makes it so";
+    return "`" + command + "` changes it to match";
   }
 
   const invocation inv_;

@@ -88,7 +88,7 @@ constexpr std::array all_flags{
     flag_spec{.name = "--no-preempt", .help = "do not preempt it; no VM is preempted yet"},
     flag_spec{.name = "--restart",
               .value = "WHEN",
-              .help = "when to start it again after it has ended by itself [on-failure]",
+              .help = "when to start it again after it has exited by itself [on-failure]",
               .kind = completes::choice,
               .choices = "always|on-failure|never"},
     flag_spec{.name = "--restarts",
@@ -114,7 +114,7 @@ constexpr std::array all_flags{
     flag_spec{.name = "--user", .value = "NAME", .help = "who may log in [the image's own user]"},
     flag_spec{.name = "--ssh-key",
               .value = "FILE",
-              .help = "file here with public keys that may log in",
+              .help = "local file with public keys that may log in",
               .kind = completes::file,
               .repeated = true},
     flag_spec{.name = "--password-hash",
@@ -123,7 +123,7 @@ constexpr std::array all_flags{
     flag_spec{.name = "--ssh-password", .help = "the password also works for SSH"},
     flag_spec{.name = "--user-data",
               .value = "FILE",
-              .help = "file here with your own user data for cloud-init",
+              .help = "local file with your own user data for cloud-init",
               .kind = completes::file},
     flag_spec{.name = "--stopped", .help = "create it without starting it"},
     tenant,
@@ -148,7 +148,7 @@ constexpr std::array changing_flags{
               .value = "HOST",
               .help = "stop forwarding this port of its node",
               .repeated = true},
-    flag_spec{.name = "--no-ports", .help = "remove all that it has"},
+    flag_spec{.name = "--no-ports", .help = "remove all its forwarded ports"},
     as_created("--network"),
     as_created("--ip"),
     as_created("--publish"),
@@ -158,7 +158,7 @@ constexpr std::array changing_flags{
               .repeated = true},
     flag_spec{.name = "--label", .value = "K=V", .help = "add or change a label", .repeated = true},
     flag_spec{.name = "--no-label", .value = "K", .help = "remove this label", .repeated = true},
-    flag_spec{.name = "--no-labels", .help = "remove all that it has"},
+    flag_spec{.name = "--no-labels", .help = "remove all its labels"},
     flag_spec{.name = "--node",
               .value = "NODE",
               .help = "run it only on this node; any: on any node",
@@ -166,11 +166,11 @@ constexpr std::array changing_flags{
     as_created("--strategy"),
     flag_spec{.name = "--require",
               .value = "K=V",
-              .help = "require this label of nodes, instead of what was required of K",
+              .help = "require this node label; replaces the requirement for K",
               .repeated = true},
     flag_spec{.name = "--no-require",
               .value = "K",
-              .help = "require nothing of label K",
+              .help = "remove the requirement for label K",
               .repeated = true},
     as_created("--anti-affinity"),
     flag_spec{.name = "--no-anti-affinity", .help = "take it out of its group"},
@@ -178,7 +178,7 @@ constexpr std::array changing_flags{
     as_created("--soft"),
     as_created("--priority"),
     as_created("--no-preempt"),
-    flag_spec{.name = "--preempt", .help = "take back --no-preempt"},
+    flag_spec{.name = "--preempt", .help = "undo --no-preempt"},
     as_created("--restart"),
     as_created("--restarts"),
     as_created("--backoff"),
@@ -260,7 +260,7 @@ checked fill_stop_timeout(const invocation& i, pb::VmSpec& spec) {
   if (!ms) return at_flag("--stop-timeout", ms.error());
   const auto seconds = (*ms + 999) / 1000;
   if (seconds == 0 || seconds > most)
-    return refuse("--stop-timeout is from 1 s to " + std::to_string(most / 3600) + "h",
+    return refuse("--stop-timeout must be from 1 s to " + std::to_string(most / 3600) + "h",
                   "`vm stop NAME --force` cuts the power at once");
   spec.set_stop_timeout_seconds(static_cast<std::uint32_t>(seconds));
   return {};
@@ -272,7 +272,7 @@ checked fill_restart(const invocation& i, pb::VmSpec& spec) {
   if (!restarts) return tl::unexpected(restarts.error());
   const auto when = i.value("--restart");
   if (when == "never" && (*restarts != 0 || i.has("--backoff")))
-    return refuse("--restart never leaves nothing for --restarts and --backoff",
+    return refuse("--restarts and --backoff cannot be combined with --restart never",
                   "leave them out, or write --restart on-failure");
   if (when)
     spec.mutable_restart()->set_when(when == "always"  ? pb::RESTART_ALWAYS
@@ -334,9 +334,9 @@ checked fill_disk(const invocation& i, pb::VmSpec& spec) {
     const auto snapshot = snapshot_meant(i, *v);
     if (!is_dns_label(*v) && !snapshot)
       return refuse("--image: " + build::quoted(*v) + " is not the name of an image",
-                    "`image list` has them; a file on the node is --disk-image");
+                    "see `image list`; for a file on the node, use --disk-image");
     if (i.has("--disk-image"))
-      return refuse("--image and --disk-image are two beginnings for one disk", "give one of them");
+      return refuse("--image and --disk-image cannot be combined", "give one of them");
     spec.set_image(snapshot ? snapshot->text() : *v);
   }
   if (i.has("--backing-image") && !i.has("--disk-image"))
@@ -363,7 +363,7 @@ checked fill_backend(const invocation& i, pb::VmSpec& spec) {
   if (spec.backend() != pb::BACKEND_AUTO && spec.backend() != wanted)
     return refuse("--like: VM " + *i.value("--like") + " runs " +
                       (wanted == pb::BACKEND_QEMU ? "as a process" : "in QEMU"),
-                  "leave out --like, or what is for the other backend");
+                  "leave out --like, or the flags for the other backend");
   spec.set_backend(wanted);
   return {};
 }

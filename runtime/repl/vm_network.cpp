@@ -54,7 +54,7 @@ checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
                   "a VM has one address on each network");
   for (std::size_t n = 0; n < addresses.size(); ++n) {
     if (!parse_ipv4(addresses[n]))
-      return refuse("--ip: " + build::quoted(addresses[n]) + " is no IPv4 address",
+      return refuse("--ip: " + build::quoted(addresses[n]) + " is not an IPv4 address",
                     "such as 10.77.0.50");
     spec.mutable_nics(static_cast<int>(n))->set_address(addresses[n]);
   }
@@ -67,8 +67,8 @@ checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
     const bool udp = take_protocol(port);
     const auto host = parse_unsigned(port, 65535);
     if (!host || *host == 0)
-      return refuse("--no-publish: " + build::quoted(text) + " is no port",
-                    "such as 8080 or 53/udp: what --publish had in front");
+      return refuse("--no-publish: " + build::quoted(text) + " is not a port",
+                    "such as 8080 or 53/udp: the HOST part of --publish");
     auto& one = *gone.add_publish();
     one.set_host(static_cast<std::uint32_t>(*host));
     one.set_udp(udp);

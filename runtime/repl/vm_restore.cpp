@@ -105,7 +105,7 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
       std::ranges::find(wanted.restored().insists(), pb::VmSpec::kNicsFieldNumber) !=
       wanted.restored().insists().end();
   std::string out;
-  if (!lost.empty()) out = "others have its " + lost.text() + " now: it goes without";
+  if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
   some_names moved;
   const auto add_moved = [&](const auto& nics) {
     add_missing(
@@ -118,11 +118,11 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   if (!insists) add_moved(wanted.restored().nics());
   if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());  // an older backup
   if (!moved.empty())
-    out += std::string{out.empty() ? "" : "; "} + "others have its " + moved.text() +
-           " now: it gets another";
+    out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
+           ": it gets a new one";
   if (!spec.first_boot().user_data().empty() && is.spec().first_boot().user_data().empty())
     out += std::string{out.empty() ? "" : "; "} +
-           "it is a new machine beside the one that it was, " +
+           "it is a new machine, separate from the original VM, " +
            "and its user data is not run again";
   return out;
 }
@@ -131,8 +131,8 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
 void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
   for (int i = 1; i < image.files_size() && i < is.disks_size(); ++i)
     if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
-      note += (note.empty() ? "" : "; ") + std::string{"there is another disk "} + wanted +
-              ": its own is called " + is.disks(i).name();
+      note += (note.empty() ? "" : "; ") + std::string{"the disk name "} + wanted +
+              " is taken: the restored disk is called " + is.disks(i).name();
 }
 
 /// The number may be that of another node in this cluster, or of none.
@@ -299,11 +299,12 @@ class backup_restore final : public procedure {
     got = in_words_of(std::move(got), manifest_.files.front().path);
     if (!got.ok()) return finish_with(std::move(got));
     if (got.answer->images().items(0).files_size() == image_.files_size()) return make_vm(now);
-    return take_back(result_of(make_error(errc::unsupported,
-                                          "node " + to_string(got.node) +
-                                              " has an older program, which takes one disk only",
-                                          "ask a node that has been updated (--connect)")),
-                     now);
+    return take_back(
+        result_of(make_error(errc::unsupported,
+                             "node " + to_string(got.node) +
+                                 " runs an older release, which can restore only one disk",
+                             "ask a node that has been updated (--connect)")),
+        now);
   }
 
   task::step make_vm(task_clock now) {
@@ -350,7 +351,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
   for (const auto& address : i.values("--ip"))
     if (!parse_ipv4(address))
-      return refuse("--ip: " + build::quoted(address) + " is no IPv4 address",
+      return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
                     "such as 10.77.0.50");
   pb::Command command;
   auto& spec = *command.mutable_vm_create()->mutable_spec();

@@ -121,7 +121,7 @@ std::string why_text(const pb::Vm& vm) {
   if (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED)
     return "it was told to stop; " + quoted_command("vm start", vm.spec()) + " starts it";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() == pb::PHASE_PAUSED)
-    return "it was told to pause; " + quoted_command("vm resume", vm.spec()) + " lets it go on";
+    return "it was told to pause; " + quoted_command("vm resume", vm.spec()) + " resumes it";
   return {};
 }
 
@@ -218,7 +218,7 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
     f.add("copies", std::to_string(copies) + " of " + std::to_string(vm.spec().copies()) +
                         ": no other node has room for one");
   if (is_unsure_of_copies(vm) && copies > 1)
-    f.add("newest copy", "not known: they are compared when all of their nodes are there");
+    f.add("newest copy", "not known: copies are compared when all of their nodes are reachable");
   if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
     f.add("copy lag",
           "up to " + std::to_string(lag) + " s: writes of that time are lost if its node is lost");
@@ -344,8 +344,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
     f.add("restarts", std::to_string(vm.restarts()) + " asked for; failed " +
                           std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));
   if (!vm.gave_up().empty())
-    f.add("given up by",
-          "node " + names.of(vm.gave_up()) + "; there again after " + format_utc(vm.retry_ms()));
+    f.add("given up by", "node " + names.of(vm.gave_up()) + "; may run there again after " +
+                             format_utc(vm.retry_ms()));
   f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
   f.add("uuid", uuid_text(vm.uuid()));
   auto out = f.str() + rejected_text(vm.rejected(), names);

@@ -29,8 +29,8 @@ class splitter {
         // Of a file with the line ends of old Macs all would be one comment.
         const auto end = line_.find('\r', at_);
         if (end != std::string_view::npos && !std::ranges::all_of(line_.substr(end), is_blank))
-          return refuse("a comment has a carriage return in it",
-                        "save the text with line ends of Unix or Windows");
+          return refuse("a comment contains a carriage return",
+                        "save the text with Unix or Windows line endings");
         break;
       } else if (c == '\'' || c == '"') {
         if (!quoted(c))

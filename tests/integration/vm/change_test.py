@@ -40,7 +40,7 @@ class Change(Case):
         self.assertEqual((vm["command"], vm["env"], vm["next_start"]), (["sleep", "2000"], {}, None))
 
         text = run("ctl", "--connect", self.nodes[0].address, "vm", "set", "job", "--node", "2")[1]
-        self.assertIn("on another node: 'vm restart job' takes it there", text)
+        self.assertIn("on another node: 'vm restart job' moves it there", text)
         self.assertEqual(self.show("job")["node"], 1)
         self.nodes.ok("vm", "restart", "job")
         eventually("it goes to node 2", lambda: self.show("job")["node"] == 2)
@@ -63,7 +63,7 @@ class Change(Case):
         self.nodes.ok("vm", "set", "web9", "--memory", "128M", "--tenant", "acme")
         code, answer = self.nodes.ctl(*again)
         self.assertEqual((code, answer["error"]["code"]), (6, "already_exists"))
-        self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` makes it so")
+        self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` changes it to match")
 
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "nothing was tested: QEMU is not installed")
     def test_a_guest_has_another_address_and_kernel_with_its_next_start(self):

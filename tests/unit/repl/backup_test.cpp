@@ -108,7 +108,7 @@ TEST_F(backup_test, that_cannot_be_written_asks_no_node) {
   EXPECT_THAT(run(folder, nobody).failure.message, HasSubstr("is a folder"));
   EXPECT_THAT(files(), IsEmpty());
   ASSERT_EQ(::mkfifo((folder + "/device").c_str(), 0600), 0);
-  EXPECT_THAT(run(folder + "/device", nobody).failure.message, HasSubstr("is no file"));
+  EXPECT_THAT(run(folder + "/device", nobody).failure.message, HasSubstr("is not a regular file"));
   EXPECT_THAT(files(), testing::ElementsAre("device"));
 }
 

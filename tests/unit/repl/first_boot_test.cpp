@@ -38,7 +38,7 @@ TEST(first_boot, keys_are_found_in_files_of_any_editor) {
 TEST(first_boot, what_is_no_public_key_is_refused_with_what_it_is) {
   EXPECT_THAT(why_no_key("-----BEGIN OPENSSH PRIVATE KEY-----\n"), HasSubstr("private key"));
   EXPECT_THAT(why_no_key("PuTTY-User-Key-File-3: ssh-ed25519\n"), HasSubstr("private key"));
-  EXPECT_THAT(why_no_key("---- BEGIN SSH2 PUBLIC KEY ----\n"), HasSubstr("another form"));
+  EXPECT_THAT(why_no_key("---- BEGIN SSH2 PUBLIC KEY ----\n"), HasSubstr("not in OpenSSH format"));
   EXPECT_THAT(why_no_key("\n# none\n"), HasSubstr("has no public key"));
   EXPECT_THAT(why_no_key("\n" + key.substr(0, key.size() - 8)), HasSubstr("line 2"));
   EXPECT_FALSE(plain_text("caf\xE9"));
@@ -50,9 +50,10 @@ TEST(first_boot, user_data_that_a_guest_would_leave_out_is_refused) {
   EXPECT_EQ(why_not(check_user_data("#!/bin/sh\necho '\t'\n")), "");
   EXPECT_EQ(why_not(check_user_data("Content-Type: multipart/mixed; boundary=x\n")), "");
   EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers:\n\t- me\n")), HasSubstr("line 3"));
-  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers: [me\n")), HasSubstr("no YAML"));
+  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers: [me\n")), HasSubstr("not valid YAML"));
   EXPECT_THAT(why_not(check_user_data("#cloud-config\n- a\n- b\n")), HasSubstr("no settings"));
-  EXPECT_THAT(why_not(check_user_data("packages: [vim]\n")), HasSubstr("first line"));
+  EXPECT_THAT(why_not(check_user_data("packages: [vim]\n")),
+              HasSubstr("does not start with a line"));
 }
 
 }  // namespace

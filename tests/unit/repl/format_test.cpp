@@ -309,7 +309,8 @@ TEST(text, a_vm_shows_its_history_and_when_it_is_tried_again) {
   const auto text = text_of(a, "vm show web");
   EXPECT_THAT(text, HasSubstr("phase        running since 2026-11-24 01:57:03Z\n"));
   EXPECT_THAT(text, HasSubstr("restarts     1 asked for; failed 2 times\n"));
-  EXPECT_THAT(text, HasSubstr("given up by  node 3, 1; there again after 2026-11-24 01:57:13Z\n"));
+  EXPECT_THAT(
+      text, HasSubstr("given up by  node 3, 1; may run there again after 2026-11-24 01:57:13Z\n"));
   EXPECT_THAT(
       text, HasSubstr("history:\n  2026-11-24 01:57:03Z  node 1 gave it up: \\x1b[31mno kernel\n"));
 }
@@ -408,10 +409,11 @@ TEST(text, explain_tells_where_it_is_from_where_it_would_go) {
   };
   add(1, 0.5);
   add(3, -999999.5);
-  EXPECT_EQ(text_of(a, "vm explain web"),
-            "web: node 1 (at index 91)\n"
-            "  node 1: score 0.500\n"
-            "  node 3: only if no other fits: it gave this VM up, or its group is full there\n");
+  EXPECT_EQ(
+      text_of(a, "vm explain web"),
+      "web: node 1 (at index 91)\n"
+      "  node 1: score 0.500\n"
+      "  node 3: only if no other fits: it gave this VM up, or the VM's group is full there\n");
   d.set_node(2);
   EXPECT_THAT(
       text_of(a, "vm explain web"),
@@ -458,7 +460,7 @@ TEST(text, cluster_status_names_nodes_and_says_whose_certificate_ends) {
   s.mutable_members(1)->set_certificate_ends(1'800'000'000);
   const auto text = text_of(a, "cluster status");
   EXPECT_THAT(text, HasSubstr("node rack-7\n")) << "which leads";
-  EXPECT_THAT(text, HasSubstr("of node rack-7 ends 2027-01-15"));
+  EXPECT_THAT(text, HasSubstr("of node rack-7 expires 2027-01-15"));
   EXPECT_THAT(text, Not(HasSubstr("MATCH"))) << "for who looks for a fault:";
   const auto wide = text_of(a, "cluster status --wide");
   EXPECT_THAT(wide, HasSubstr("MATCH"));
@@ -492,7 +494,7 @@ TEST(text, cluster_status_sums_up_what_there_is_and_what_is_used_of_it) {
 TEST(text, a_filter_that_no_metric_matches_is_told) {
   auto a = good();
   a.mutable_lines();
-  EXPECT_EQ(text_of(a, "metrics rfat"), "no metric's name has rfat\n");
+  EXPECT_EQ(text_of(a, "metrics rfat"), "no metric's name contains rfat\n");
   EXPECT_EQ(text_of(a, "vm logs web"), "");
 }
 
@@ -559,10 +561,10 @@ TEST(text, a_leader_with_the_released_program_is_who_the_level_waits_for) {
   auto a = good();
   a.set_node(2);
   a.mutable_status()->set_leader(2);
-  EXPECT_THAT(text_of(a, "cluster status"), HasSubstr("until node 2 has the new program\n"));
+  EXPECT_THAT(text_of(a, "cluster status"), HasSubstr("until node 2 is updated\n"));
   EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], json::parse("[2]"));
   a.mutable_status()->set_voters(5);  // which that program does not know
-  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("new program")));
+  EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("is updated")));
   EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], json::array());
 }
 

@@ -123,7 +123,7 @@ TEST(parse, a_text_with_a_nul_character_is_refused_and_not_cut) {
       parse_command(strings{"vm", "create", "web", "--command", std::string("a\0b", 3)});
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().code, errc::invalid_argument);
-  EXPECT_EQ(got.error().message, "--command has a NUL character in it");
+  EXPECT_EQ(got.error().message, "--command contains a NUL character");
   EXPECT_TRUE(parse_command(strings{"kv", "put", "k", std::string("a\0b", 3)})) << "bytes";
 }
 
@@ -174,8 +174,8 @@ TEST(parse, mistakes_name_the_nearest_right_word) {
       {"wait vm web --for=runing", "--for: \"runing\"", "did you mean running?"},
       {"timing yes", "timing: \"yes\" is not known", "on"},
       {"kv list -o yaml", "-o: \"yaml\"", "json"},
-      {"kv put k “light blue”", "unexpected word", "“ is no quote here"},
-      {"vm create web —memory 1G", "unexpected word", "— begins no flag: type --"},
+      {"kv put k “light blue”", "unexpected word", "“ is a typographic quote"},
+      {"vm create web —memory 1G", "unexpected word", "— is a typographic dash: type --"},
       {"vm\u00a0list", "unknown command", "no-break space"},
   };
   for (const auto& m : cases) {

@@ -479,7 +479,7 @@ TEST_F(procedure_test, a_drain_says_what_stays_and_does_not_wait_for_it) {
     return a;
   };
   EXPECT_THAT(run("node drain 1", node).failure.message,
-              AllOf(HasSubstr("web cannot leave node 1: no other node is there"),
+              AllOf(HasSubstr("web cannot leave node 1: no other node is available"),
                     HasSubstr("copies of disks of db cannot leave")));
   others = 1;
   EXPECT_THAT(run("node drain 1", node).failure.message, Not(HasSubstr("web")));
@@ -646,7 +646,7 @@ TEST_F(procedure_test, a_drain_waits_for_the_only_copy_of_a_disk_that_no_vm_has)
   EXPECT_TRUE(drain("node drain 1 --leave").ok());
   ready = 1;
   EXPECT_THAT(drain("node drain 1").failure.message,
-              HasSubstr("disk data cannot leave node 1: no other node is there"));
+              HasSubstr("disk data cannot leave node 1: no other node is available"));
   EXPECT_FALSE(drains);
 }
 

@@ -182,7 +182,7 @@ TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
   std::ofstream(manifest_of(file)) << text_of(m);
   ASSERT_TRUE(run({}).ok());
   EXPECT_EQ(note,
-            "others have its address 10.77.0.50 now: it gets another; "
+            "another VM now has its address 10.77.0.50: it gets a new one; "
             "it was pinned to node 2: now it may run on any node");
   pb::Command c;
   ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
@@ -224,7 +224,7 @@ TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   std::ofstream(path_beside(file, "data", 12)) << data;
   const auto r = run({});
   EXPECT_EQ(r.failure.code, errc::conflict) << r.failure.message;
-  EXPECT_THAT(r.failure.message, HasSubstr("another backup"));
+  EXPECT_THAT(r.failure.message, HasSubstr("different backups"));
   EXPECT_THAT(asked, IsEmpty());
 }
 
@@ -234,7 +234,7 @@ TEST_F(restore_test, knows_a_file_that_is_not_whole_or_no_backup) {
   EXPECT_EQ(run({}).failure.code, errc::conflict);
   std::ofstream(file) << std::string(5000, 'x');
   std::filesystem::resize_file(file, 1ULL << 40U);  // a disk of a TiB, which nobody reads
-  EXPECT_THAT(run({}).failure.message, HasSubstr("is no backup"));
+  EXPECT_THAT(run({}).failure.message, HasSubstr("is not a disk backup"));
   EXPECT_THAT(asked, IsEmpty());
 }
 
@@ -257,7 +257,7 @@ TEST_F(restore_test, takes_backups_of_the_first_releases) {
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_EQ(there[import.more(0).upload()], content(old));
   std::ofstream(manifest_of(old)) << "{}";
-  EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM by now"));
+  EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM has overwritten it"));
 }
 
 TEST_F(restore_test, says_what_cannot_be_before_anything_is_sent) {
@@ -280,8 +280,8 @@ TEST_F(restore_test, says_what_the_vm_does_without) {
     return true;
   });
   ASSERT_TRUE(r.ok()) << r.failure.message;
-  EXPECT_THAT(note, HasSubstr("published port 80 now: it goes without"));
-  EXPECT_THAT(note, HasSubstr("address 10.77.0.5 now: it gets another"));
+  EXPECT_THAT(note, HasSubstr("without its published port 80: now in use elsewhere"));
+  EXPECT_THAT(note, HasSubstr("address 10.77.0.5: it gets a new one"));
   EXPECT_EQ(import.more(0).disk(), "data-copy");
 }
 

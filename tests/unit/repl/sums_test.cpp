@@ -44,8 +44,8 @@ TEST(sums, that_are_none_are_refused_with_what_they_are) {
   EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 sum"));
   EXPECT_THAT(sum(a.substr(1)), HasSubstr("has no sha256"));
   EXPECT_THAT(sum(""), HasSubstr("has no sha256"));
-  EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"), HasSubstr("has 2 sums, and none of debian.qcow2"));
-  EXPECT_THAT(sum(a + "  old-debian.qcow2\n" + b + "  debian.qcow2.sig\n"), HasSubstr("none of"));
+  EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"), HasSubstr("has 2 sums, and none for debian.qcow2"));
+  EXPECT_THAT(sum(a + "  old-debian.qcow2\n" + b + "  debian.qcow2.sig\n"), HasSubstr("none for"));
 }
 
 }  // namespace

@@ -298,7 +298,7 @@ TEST(follow, says_when_nobody_answers_and_where_the_vm_went) {
   auto moved = console({"b"}, "q1", 2);
   moved.mutable_lines()->set_skipped(true);
   const auto s = answer(t, moved, at(4));
-  EXPECT_EQ(s.note, "web went from node 1 to node 2; its console there:");
+  EXPECT_EQ(s.note, "web moved from node 1 to node 2; its console there:");
   EXPECT_EQ(lines_of(*s.result), std::vector<std::string>{"b"});
   moved.mutable_lines()->set_next("q2");
   EXPECT_THAT(answer(t, moved, at(5)).note, testing::HasSubstr("lines are missing here"));
@@ -316,7 +316,7 @@ TEST(logs, that_are_not_all_that_was_asked_for_say_so) {
   (void)t.start(at(0));
   EXPECT_EQ(answer(t, lines({"a"}), at(1)).note, "");
   const auto full = answer(t, lines(std::vector<std::string>(41'930, std::string(68, 'x'))), at(1));
-  EXPECT_EQ(full.note, "only the last 41930 lines have room in one answer");
+  EXPECT_EQ(full.note, "only the last 41930 lines fit in one answer");
 }
 
 TEST(new_lines, are_what_follows_the_longest_overlap) {

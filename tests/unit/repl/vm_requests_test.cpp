@@ -186,17 +186,17 @@ TEST_F(vm_requests, a_vm_that_is_there_as_it_is_asked_for_is_no_error) {
 TEST_F(vm_requests, one_that_is_another_one_is_named_by_what_differs) {
   auto r = run("vm create web1 --if-missing --memory 2G --vcpus 2 --label tier=db");
   EXPECT_EQ(r.failure.code, errc::already_exists);
-  EXPECT_EQ(r.failure.message, "VM web1 exists, and is another one by --memory, --label");
-  EXPECT_EQ(r.failure.hint, "`vm set web1 --memory 2G --label tier=db` makes it so");
+  EXPECT_EQ(r.failure.message, "VM web1 already exists and differs in --memory, --label");
+  EXPECT_EQ(r.failure.hint, "`vm set web1 --memory 2G --label tier=db` changes it to match");
   web1.mutable_spec()->mutable_first_boot()->set_user("me");
   EXPECT_THAT(run("vm create web1 --if-missing --user me --password-hash $6$x$y").failure.hint,
               HasSubstr("`vm set web1 --password-hash "));
   web1.mutable_spec()->mutable_qemu()->set_kernel("/k");
   EXPECT_EQ(run("vm create web1 --if-missing --kernel /k --initrd /i --backoff 9").failure.hint,
-            "`vm set web1 --initrd /i --backoff 9 --kernel /k` makes it so");
+            "`vm set web1 --initrd /i --backoff 9 --kernel /k` changes it to match");
   r = run("vm create web1 --if-missing --image ubuntu");
-  EXPECT_THAT(r.failure.message, HasSubstr("another one by --image"));
-  EXPECT_EQ(r.failure.hint, "choose another name; `vm show web1` says what that one is");
+  EXPECT_THAT(r.failure.message, HasSubstr("differs in --image"));
+  EXPECT_EQ(r.failure.hint, "choose another name; `vm show web1` shows the existing VM");
   web1.set_desired(pb::DESIRED_DELETED);
   EXPECT_EQ(run("vm create web1 --if-missing").failure.code, errc::already_exists);
 }
