@@ -47,7 +47,8 @@ tl::expected<image_facts, error> look(const std::string& path) {
   if (!head) return tl::unexpected(head.error());
   if (*format == "raw") {
     if (is_text(*head))
-      return tl::unexpected(make_error(errc::unsupported, path + " is text, no disk image",
+      return tl::unexpected(make_error(errc::unsupported,
+                                       path + " is a text file, not a disk image",
                                        "give a qcow2 or raw image of a disk"));
     const auto size = static_cast<std::uint64_t>(info.st_size);
     return image_facts{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
@@ -76,7 +77,7 @@ tl::expected<void, error> check_whole(const std::string& path, const image_facts
                                       const std::function<bool()>& go_on) {
   if (facts.format != "qcow2") return {};
   const auto damaged = [&] {
-    return tl::unexpected(make_error(errc::invalid_argument, shown + " is not whole, or damaged",
+    return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));
   };
   // QEMU takes an image that ends before its first table for an empty one.

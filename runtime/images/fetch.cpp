@@ -39,7 +39,8 @@ class transfer {
         ask();
       if (failure_.code != errc::ok) return tl::unexpected(failure_);
       client_.poll(turn_ms);
-      if (!progress(done_)) return tl::unexpected(make_error(errc::unavailable, "the node stops"));
+      if (!progress(done_))
+        return tl::unexpected(make_error(errc::unavailable, "the node is stopping"));
     }
     return failure_.code == errc::ok ? checked{} : tl::unexpected(failure_);
   }
@@ -76,7 +77,8 @@ class transfer {
     const bool fits =
         piece->total == from_.bytes &&
         (is_hole || (piece->offset >= at && piece->offset + piece->data.size() <= end));
-    if (!fits) return fail(make_error(errc::conflict, "another piece came than was asked for"));
+    if (!fits)
+      return fail(make_error(errc::conflict, "the other node sent the wrong part of the image"));
     const auto offset = is_hole ? end : piece->offset;
     if (at == done_)
       write(end, offset, piece->data);
@@ -104,7 +106,7 @@ class transfer {
     if (auto written = write_sparse(fd_, offset, data); !written) return fail(written.error());
     const auto behind = offset + data.size();
     if (behind < end && ::ftruncate(fd_, static_cast<off_t>(end)) != 0)
-      return fail(system_error("cannot size an image"));
+      return fail(system_error("cannot set the size of an image"));
     hash_.add_zeroes(offset - done_);
     hash_.add(data);
     hash_.add_zeroes(end - behind);
@@ -140,7 +142,8 @@ checked fetch(const fetch_source& from, const std::string& path, const progress_
   if (!got) return got;
   if (hash.end() == from.hash) return {};
   ::unlink(path.c_str());
-  return tl::unexpected(make_error(errc::conflict, "what other nodes sent has another sha256"));
+  return tl::unexpected(
+      make_error(errc::conflict, "the data from the other nodes has the wrong sha256"));
 }
 
 }  // namespace blixard::images

@@ -30,7 +30,7 @@ constexpr std::size_t block_bytes = 64 * limits::KiB;
 constexpr std::size_t hash_bytes = sha256::bytes;
 const std::string zeroes(block_bytes, '\0');
 
-error cancelled() { return make_error(errc::unavailable, "the node stops", "try again"); }
+error cancelled() { return make_error(errc::unavailable, "the node is stopping", "try again"); }
 
 unique_fd open_to_read(const std::string& path) {
   return unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
@@ -142,7 +142,7 @@ checked copy_file(const std::string& from, const std::string& to, const progress
   if (::ioctl(out.get(), FICLONE, in.get()) == 0) return {};
   struct stat info {};
   if (::fstat(in.get(), &info) != 0 || ::ftruncate(out.get(), info.st_size) != 0)
-    return tl::unexpected(system_error("cannot size " + to));
+    return tl::unexpected(system_error("cannot set the size of " + to));
   write_back early{out.get()};
   return for_each_piece(in.get(), static_cast<std::uint64_t>(info.st_size), [&](extent e) {
     return copy_range(in.get(), out.get(), e, to).and_then([&]() -> checked {
@@ -195,7 +195,7 @@ checked write_sparse(int fd, std::uint64_t offset, std::string_view bytes) {
   if (auto ok = write_all(fd, offset + begin, bytes.substr(begin)); !ok) return ok;
   if (end > size && ::fstat(fd, &info) == 0 && static_cast<std::uint64_t>(info.st_size) < end &&
       ::ftruncate(fd, static_cast<off_t>(end)) != 0)
-    return tl::unexpected(system_error("cannot size an image"));
+    return tl::unexpected(system_error("cannot set the size of an image"));
   return {};
 }
 
@@ -218,11 +218,12 @@ checked can_take(const std::string& directory, const std::string& shown, std::ui
     return tl::unexpected(system_error("cannot look at " + directory));
   const std::uint64_t all = std::uint64_t{info.f_blocks} * info.f_frsize;
   if (total <= all) return has_room(directory, takes);
-  return tl::unexpected(make_error(
-      errc::disk_full,
-      shown + " has " + format_size(total) + ", and the file system of " + directory + " only " +
-          format_size(all),
-      "is it the right file? `qemu-img convert -O qcow2` makes a small one of an empty disk"));
+  return tl::unexpected(make_error(errc::disk_full,
+                                   shown + " needs " + format_size(total) +
+                                       ", but the file system of " + directory + " holds only " +
+                                       format_size(all),
+                                   "is it the right file? `qemu-img convert -O qcow2` makes a "
+                                   "small file from a mostly empty disk"));
 }
 
 checked has_room(const std::string& directory, std::uint64_t bytes) {

@@ -72,8 +72,8 @@ bool jobs::goes_on(const job& j) const {
 }
 
 error jobs::why_not() const {
-  return stopping_ ? make_error(errc::unavailable, "the node stops")
-                   : make_error(errc::cancelled, "nobody waits for it any more");
+  return stopping_ ? make_error(errc::unavailable, "the node is stopping")
+                   : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
 }
 
 /// After the host's end nobody knows how much of a file is on the disk: it begins anew.
@@ -121,7 +121,8 @@ pb::Answer jobs::start(const pb::JobStart& wanted) {
   tidy();
   const auto busy = std::ranges::count_if(all_, [](const auto& j) { return !j.second->over; });
   if (static_cast<std::size_t>(busy) >= at_once) {
-    auto e = make_error(errc::overloaded, "this node is taking in as many images as it can");
+    auto e =
+        make_error(errc::overloaded, "this node is already importing as many images as it can");
     e.retry_after_ms = 1000;
     return refusal(e);
   }
@@ -135,8 +136,8 @@ pb::Answer jobs::start(const pb::JobStart& wanted) {
 pb::Answer jobs::show(std::uint64_t id) const {
   const auto it = all_.find(id);
   if (it == all_.end())
-    return refusal(make_error(errc::not_found, "this node knows of no such work",
-                              "it was restarted meanwhile: begin again"));
+    return refusal(make_error(errc::not_found, "this node does not know this job",
+                              "the node was restarted in the meantime: run the command again"));
   it->second->asked = clock::now();
   const std::scoped_lock lock{it->second->mutex};
   pb::Answer a;
@@ -289,7 +290,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
       done = copy_file(from, disk.file, progress_of(j, "copying", disk.bytes));
     if (done && size_of(disk.file) < disk.bytes &&
         ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-      done = tl::unexpected(system_error("cannot size " + disk.file));
+      done = tl::unexpected(system_error("cannot set the size of " + disk.file));
   }
   facts->still.reset();
   pb::Image image;
@@ -341,7 +342,7 @@ checked jobs::bring(job& j, const std::string& path) const {
   if (!what.path().empty()) {
     if (what.path().front() != '/')
       return tl::unexpected(
-          make_error(errc::invalid_argument, what.path() + " is no absolute path"));
+          make_error(errc::invalid_argument, what.path() + " is not an absolute path"));
     const auto size = size_of(what.path());
     return examine(what.path(), what.path())
         .and_then([&](const image_facts&) {
@@ -389,7 +390,7 @@ pb::Firmware jobs::firmware_in(const std::string& path, const std::string& forma
 checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const {
   const auto size = size_of(from.path);
   if (size == 0)
-    return tl::unexpected(make_error(errc::not_found, "nothing of " + from.shown + " came"));
+    return tl::unexpected(make_error(errc::not_found, "no data was received from " + from.shown));
   const auto facts = examine(from.path, from.shown);
   if (!facts) return tl::unexpected(facts.error());
   const auto progress = progress_of(j, "checking", size);
@@ -405,7 +406,7 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
                                      from.shown + " has the " +
                                          (is_longer ? "sha512 " : "sha256 ") + hex_of(*proof) +
                                          ", not " + hex_of(from.hash),
-                                     "it is damaged, or another version than you expect"));
+                                     "the file is damaged, or is not the version that you expect"));
   as.set_hash(*hash);
   as.set_bytes(size);
   as.set_disk_bytes(facts->disk_bytes);

@@ -366,7 +366,7 @@ checked stock::make(const vm::disk_base& disk) const {
   auto done = has_room(store_.directory(), 0).and_then([&] { return fill(disk, path); });
   if (done && size_of(path) < disk.bytes &&
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
-    done = tl::unexpected(system_error("cannot size " + path));
+    done = tl::unexpected(system_error("cannot set the size of " + path));
   if (done) done = sync_path(path);
   if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
   const auto made = vm::path_of_made_disk(settings_.data_dir, disk.disk);
@@ -412,7 +412,7 @@ std::string stock::how_far(const order& o) const {
     const auto known = known_.find(d.hash);
     if (known == known_.end()) return "looks for its image";
     const auto& [name, bytes, listed, places] = known->second;
-    if (places.empty()) return "waits for image " + name + ": no node that has it is there";
+    if (places.empty()) return "waits for image " + name + ": no node that has it is up";
     const auto f = wanted_.find(d.hash);
     if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;

@@ -99,7 +99,7 @@ class Images(Case):
         cluster = self.start(1)
         node = cluster[0]
         text = self.file("page.html", b"<html>404 not found</html>\n" * 100)
-        self.assertIn("is text", self.refused(node, "image", "add", "a", text)["message"])
+        self.assertIn("is a text file", self.refused(node, "image", "add", "a", text)["message"])
         vmdk = self.file("disk.vmdk", b"KDMV" + bytes(100_000))
         wrong = self.refused(node, "image", "add", "a", vmdk)
         self.assertIn(f"qemu-img convert -O qcow2 '{vmdk}'", wrong["hint"])
@@ -114,7 +114,7 @@ class Images(Case):
         cut = self.folder / "cut.qcow2"
         subprocess.run(["qemu-img", "convert", "-O", "qcow2", raw, cut], check=True)
         os.truncate(cut, cut.stat().st_size - 65536)
-        self.assertIn(f"{cut} is not whole", self.refused(node, "image", "add", "a", cut)["message"])
+        self.assertIn(f"{cut} is incomplete", self.refused(node, "image", "add", "a", cut)["message"])
 
         hashed = hashlib.sha256(counting_disk.image()).hexdigest()
         other = self.refused(node, "image", "add", "a", raw, "--sha256", "0" * 64)
