@@ -182,7 +182,8 @@ bool copy_commands::may_move(const pb::Vm& vm, pb::Answer& answer) const {
     return false;
   };
   if (vm.node() == 0 || !vms_and_nodes.is_there(node_id{vm.node()}))
-    return no("does not run on a node that is there", "`vm start " + name + "` places it");
+    return no(worded("is not on a node that is up", "does not run on a node that is there"),
+              "`vm start " + name + "` places it");
   if (const auto what = what_binds(vm); !what.empty())
     return no(std::string{what} + " " + node_label(vm.node()), way_out(vm));
   return true;

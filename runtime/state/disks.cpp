@@ -79,9 +79,12 @@ void wants_others(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() 
 
 bool disk_commands::is_sure(const pb::Vm& vm, pb::Answer& answer) const {
   if (!is_unsure_of_copies(vm)) return true;
-  refuse(answer, errc::invalid_state,
-         "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts",
-         "`vm start " + vm.spec().name() + "` first");
+  refuse(
+      answer, errc::invalid_state,
+      worded(
+          "the newest copy of the disks of " + vm_label(vm) + " is not known until the VM starts",
+          "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts"),
+      "`vm start " + vm.spec().name() + "` first");
   return false;
 }
 
@@ -156,8 +159,10 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer)) return;
   if (found->doubted() && (!vm->disks().empty() || !rests(*vm)))
     return refuse(answer, errc::invalid_state,
-                  "which copy of " + disk_label(request.name()) +
-                      " is the newest shows when a VM starts from it alone",
+                  worded("the newest copy of " + disk_label(request.name()) +
+                             " is not known until a VM starts with it as its only disk",
+                         "which copy of " + disk_label(request.name()) +
+                             " is the newest shows when a VM starts from it alone"),
                   "attach it to a VM that is stopped and has no disk, and start that");
   if (vm->disks_size() + vm->joining_size() >= vm_disks_max)
     return refuse(answer, errc::invalid_state,
@@ -175,11 +180,12 @@ void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
     next.set_node(0);
   }
   if (!join(next, disk, time_ms))
-    return refuse(
-        answer, errc::invalid_state,
-        disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " + vm_label(vm) +
-            " has its own on " + nodes_text(vm.disks(0).copies()),
-        "`vm start " + vm.spec().name() + "` first: then it is copied to where that runs");
+    return refuse(answer, errc::invalid_state,
+                  disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " +
+                      vm_label(vm) + " has its own on " + nodes_text(vm.disks(0).copies()),
+                  "`vm start " + vm.spec().name() +
+                      worded("` first: the disk is then copied to the node where the VM runs",
+                             "` first: then it is copied to where that runs"));
   const bool is_new = disk.disk().copies().empty();
   if (is_new && !have_room(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
   next.set_generation(vm.generation() + 1);
@@ -197,9 +203,12 @@ void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm
                                          pb::Answer& answer) {
   const auto& name = disk.disk().name();
   if (!disk.disk().base().empty() && disk.disk().format().empty())
-    return refuse(answer, errc::invalid_state,
-                  disk_label(name) + " begins as an image, which is copied when its VM starts",
-                  "`vm stop " + vm.spec().name() + "` first");
+    return refuse(
+        answer, errc::invalid_state,
+        disk_label(name) +
+            worded(" has yet to be created from its image, which happens when its VM starts",
+                   " begins as an image, which is copied when its VM starts"),
+        "`vm stop " + vm.spec().name() + "` first");
   if (disk.disk().copies().empty() && !vm.disks().empty() &&
       !have_room(vm.disks(0).copies(), disk.disk().bytes(), answer))
     return;
@@ -267,10 +276,12 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
                   vm_label(*vm) + " is being deleted" +
                       (vm->keep_disks() ? ", and leaves its disks" : " with its disks"));
   if (vm->disks(place).name().empty())
-    return refuse(answer, errc::invalid_state,
-                  vm_label(*vm) + " is " + std::string{phase_name(vm->phase())} +
-                      ", and keeps the disk that it was created with while it is",
-                  "`vm stop " + vm->spec().name() + "` first");
+    return refuse(
+        answer, errc::invalid_state,
+        vm_label(*vm) + " is " + std::string{phase_name(vm->phase())} +
+            worded(": the disk that it was created with can only be detached while it is stopped",
+                   ", and keeps the disk that it was created with while it is"),
+        "`vm stop " + vm->spec().name() + "` first");
   if (!vm->disks(place).leaving()) {
     next.mutable_disks(place)->set_leaving(true);
     wants_others(next);

@@ -253,7 +253,8 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
   }
   if (const auto disk = disk_to_begin_as(going); !disk.empty())
     return refuse(answer, errc::invalid_state,
-                  label(*old) + " is in use: disk " + quote(disk) + " is still to be made of it",
+                  label(*old) + " is in use: disk " + quote(disk) +
+                      worded(" has yet to be created from it", " is still to be made of it"),
                   "delete the disk first");
   table().erase(name);
   answer.mutable_done();
@@ -298,12 +299,14 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(image, vm, disk);
     if (file == nullptr)
-      return no(label(image) + " has nothing of disk " + quote(disk.name()),
+      return no(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
+                    quote(disk.name()),
                 "`disk detach " + disk.name() + "` first, and attach it again");
     const bool can_be_had = std::ranges::any_of(
         file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_there(node_id{n}); });
     if (!can_be_had)
-      return no("no node that has " + label(image) + " is there",
+      return no(worded("no node that has " + label(image) + " is up",
+                       "no node that has " + label(image) + " is there"),
                 "its present disk would be gone: wait for one of them; see `image show " +
                     image.name() + "`");
     if (file->disk_bytes() > disk.bytes())
@@ -381,10 +384,14 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
   if (coming != nullptr && (coming->files().empty() || coming->files_size() > vm_disks_max))
     return no(errc::invalid_argument, label(*coming) + " has no files, or too many", {});
   if (spec.backend() == pb::BACKEND_PROCESS || !spec.process().argv().empty())
-    return no(errc::invalid_argument, "a process has no disk that could begin as an image", {});
+    return no(errc::invalid_argument,
+              w.worded("a process has no disk, so it cannot use an image",
+                       "a process has no disk that could begin as an image"),
+              {});
   if (!spec.qemu().disk_image().empty())
     return no(errc::invalid_argument,
-              "its disk is either an image of the cluster or a file of yours",
+              w.worded("--image and --disk-image cannot be used together",
+                       "its disk is either an image of the cluster or a file of yours"),
               "leave one of the two out");
   const auto& own = image->files(0);
   if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());

@@ -64,21 +64,24 @@ pb::Network with_use(const fleet& all, const pb::Network& network) {
 
 // ---------------------------------------------------------------- what a network may be
 
-bool is_usable_subnet(const pb::Network& n, pb::Answer& answer) {
+bool is_usable_subnet(const at_work& w, const pb::Network& n, pb::Answer& answer) {
   const auto no = [&](std::string why, std::string hint = "such as 10.88.0.0/24") {
     refuse(answer, errc::invalid_argument, "subnet " + quote(n.subnet()) + " " + std::move(why),
            std::move(hint));
     return false;
   };
   const auto subnet = parse_subnet(n.subnet());
-  if (!subnet) return no("is none: ADDRESS/BITS is, where the address has no bits behind BITS");
+  if (!subnet)
+    return no(w.worded("is not valid: write ADDRESS/BITS, with all host bits of the address zero",
+                       "is none: ADDRESS/BITS is, where the address has no bits behind BITS"));
   const auto most = n.name() == default_network ? largest_default_prefix : largest_prefix;
   if (const auto bits = prefix_of(*subnet); bits < smallest_prefix || bits > most)
     return no("has /" + std::to_string(bits) + ": /" + std::to_string(smallest_prefix) + " to /" +
-              std::to_string(most) + " can be");
+              std::to_string(most) + w.worded(" are allowed", " can be"));
   const auto top = subnet->first >> 24U;
   if (top == 0 || top == 127 || top >= 224 || (subnet->first >> 16U) == 0xa9feU)
-    return no("is not for hosts");
+    return no(
+        w.worded("is in a reserved, loopback, link-local or multicast range", "is not for hosts"));
   return true;
 }
 
@@ -88,7 +91,7 @@ bool is_link_name(std::string_view name) {
                              [](char c) { return c > ' ' && c < 0x7F && c != '/' && c != '"'; });
 }
 
-bool is_well_formed(const pb::Network& n, pb::Answer& answer) {
+bool is_well_formed(const at_work& w, const pb::Network& n, pb::Answer& answer) {
   const auto no = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
@@ -97,10 +100,12 @@ bool is_well_formed(const pb::Network& n, pb::Answer& answer) {
   if (!n.subnet6().empty() && n.name() != default_network)
     return no("IPv6 addresses are those of the cluster's own range");
   if (n.subnet().empty() == n.bridge().empty())
-    return no("a network has a subnet, or a bridge of the hosts", "give one of the two");
+    return no(w.worded("a network needs either a subnet or a host bridge",
+                       "a network has a subnet, or a bridge of the hosts"),
+              "give one of the two");
   if (!n.bridge().empty())
     return is_link_name(n.bridge()) || no(quote(n.bridge()) + " cannot be the name of a bridge");
-  if (!is_usable_subnet(n, answer)) return false;
+  if (!is_usable_subnet(w, n, answer)) return false;
   if (n.dns_size() > servers_max || n.reserved_size() > reserved_max)
     return no("a network has at most " + std::to_string(servers_max) + " DNS servers and " +
               std::to_string(reserved_max) + " reserved ranges");
@@ -166,8 +171,8 @@ bool take_vlan(pb::Network& n, pb::Answer& answer) {
   const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
   if (failed != std::errc{} || end != digits.data() + digits.size() || number == 0 ||
       number > vlan_max) {
-    refuse(answer, errc::invalid_argument, quote(digits) + " is no VLAN",
-           "1 to " + std::to_string(vlan_max) + " are");
+    refuse(answer, errc::invalid_argument, quote(digits) + " is not a VLAN id",
+           "VLAN ids are 1 to " + std::to_string(vlan_max));
     return false;
   }
   n.set_vlan(number);
@@ -178,7 +183,7 @@ bool take_vlan(pb::Network& n, pb::Answer& answer) {
 void create(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
   pb::Network wanted = asked;
   if (w.level() >= vlan_level && !take_vlan(wanted, answer)) return;
-  if (!is_well_formed(wanted, answer)) return;
+  if (!is_well_formed(w, wanted, answer)) return;
   if (find(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
                   "`network set " + wanted.name() + "` changes it");
@@ -211,14 +216,17 @@ void set(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
         *now.mutable_reserved() = wanted.reserved();
         break;
       default:
-        return refuse(answer, errc::invalid_argument, "that cannot be changed of a network",
+        return refuse(answer, errc::invalid_argument,
+                      w.worded("this setting of a network cannot be changed",
+                               "that cannot be changed of a network"),
                       "create another one");
     }
-  if (!is_well_formed(now, answer)) return;
+  if (!is_well_formed(w, now, answer)) return;
   if (const auto used = used_of(w.vms_and_nodes, *old); used != 0 && now.subnet() != old->subnet())
     return refuse(answer, errc::invalid_state,
                   network_label(now.name()) + " has " + std::to_string(used) +
-                      " addresses in use: its subnet stays",
+                      w.worded(" addresses in use, so its subnet cannot be changed",
+                               " addresses in use: its subnet stays"),
                   "VMs keep their addresses until they are deleted; create another network");
   if (!is_apart(w.tables, now, answer) || !w.tables.has_room(now.ByteSizeLong(), answer)) return;
   put(w, std::move(now), answer);
@@ -329,7 +337,9 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   const auto plan = address_plan::of(*network);
   if (!plan) {
     if (!wanted.address().empty())
-      return no(errc::invalid_argument, network_label(name) + " gives no addresses: the LAN does");
+      return no(errc::invalid_argument,
+                network_label(name) + worded(" is a bridge: its addresses are assigned by the LAN",
+                                             " gives no addresses: the LAN does"));
     const auto drawn = hash_of(object_kind::named, number(), name);
     nic.set_mac(mac_of(static_cast<ipv4>(drawn.low)));
     nic.mutable_mac()->at(1) = '\xbc';  // apart from those that are made of addresses
@@ -360,9 +370,12 @@ bool nic_maker::may_publish() {
   const auto& spec = vm_.spec();
   if (vm_.nics(0).address().empty() && (!spec.publish().empty() || !spec.ports().empty()))
     return no(errc::invalid_argument,
-              "ports of the hosts lead to addresses of the cluster, and on " +
-                  network_label(vm_.nics(0).network()) + " the LAN gives them",
-              "--network default in front of it, or no ports");
+              worded("ports cannot be published on " + network_label(vm_.nics(0).network()) +
+                         ": its addresses are assigned by the LAN, not by the cluster",
+                     "ports of the hosts lead to addresses of the cluster, and on " +
+                         network_label(vm_.nics(0).network()) + " the LAN gives them"),
+              worded("give --network default as the first network, or publish no ports",
+                     "--network default in front of it, or no ports"));
   std::set<std::pair<std::uint32_t, bool>> seen;
   for (const auto& port : vm_.spec().publish()) {
     const auto text = "port " + std::to_string(port.host()) + (port.udp() ? " (UDP)" : "");

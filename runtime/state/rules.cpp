@@ -35,7 +35,7 @@ bool is_known(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted, 
   });
 }
 
-bool is_well_formed(const machine::tables& t, const pb::Rule& r, pb::Answer& answer) {
+bool is_well_formed(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
   const auto no = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
@@ -43,11 +43,14 @@ bool is_well_formed(const machine::tables& t, const pb::Rule& r, pb::Answer& ans
   for (const auto* name : {&r.name(), &r.to_tenant(), &r.from_tenant()})
     if (!is_dns_label(*name)) return no(quote(*name) + name_rule);
   auto network = bridge_itself(r.network());
-  if (!network) network = network_of(t, r.network());
+  if (!network) network = network_of(w.tables, r.network());
   if (!network) return no("there is no network " + quote(r.network()), "see `network list`");
   if (!network->bridge().empty())
-    return no("network " + quote(r.network()) + " is a LAN of yours, on which no rules hold",
-              "they are for networks with addresses of the cluster's");
+    return no("network " + quote(r.network()) +
+                  w.worded(" is a bridge to your LAN, where rules do not apply",
+                           " is a LAN of yours, on which no rules hold"),
+              w.worded("rules apply to networks whose addresses the cluster assigns",
+                       "they are for networks with addresses of the cluster's"));
   if (r.to_size() > parts_max || r.from_size() > parts_max || r.ports_size() > parts_max)
     return no("a rule has at most " + std::to_string(parts_max) + " labels, and as many ports");
   if (!r.from_addresses().empty() && !parse_subnet(r.from_addresses()))
@@ -60,7 +63,8 @@ bool is_well_formed(const machine::tables& t, const pb::Rule& r, pb::Answer& ans
     return no("only tcp and udp have ports");
   for (const auto& p : r.ports())
     if (p.first() == 0 || p.last() > 65535 || p.last() < p.first())
-      return no("ports are 1 to 65535, and go up");
+      return no(w.worded("ports are 1 to 65535, and a range begins with the lower one",
+                         "ports are 1 to 65535, and go up"));
   return true;
 }
 
@@ -69,7 +73,7 @@ void create(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
   rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
-  if (!is_well_formed(w.tables, rule, answer)) return;
+  if (!is_well_formed(w, rule, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
   if (table.find(rule.name()) != nullptr)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
@@ -107,8 +111,8 @@ class reach {
     const auto* theirs = ends.second;
     if (theirs == nullptr)
       return say(
-          "they have no network of the cluster's in common: on a bridge VMs are part of that "
-          "LAN, where no rules hold, and it leads from one to the other or does not");
+          "they share no network of the cluster: a VM on a bridge is part of that LAN, where rules "
+          "do not apply, so the LAN decides whether they reach each other");
     const auto way = name + " (" + theirs->address() + ")" +
                      (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
     const pb::Rule* opens = nullptr;
@@ -122,22 +126,23 @@ class reach {
       auto& which = rule.deny() ? shuts : opens;
       if (which == nullptr) which = &rule;
     });
-    if (shuts != nullptr) return say(rule_label(shuts->name()) + " shuts the way to " + way);
+    if (shuts != nullptr) return say(rule_label(shuts->name()) + " denies traffic to " + way);
     const bool same_tenant = from.spec().tenant() == to.spec().tenant();
     if (opens != nullptr)
-      say(rule_label(opens->name()) + " opens the way to " + way);
+      say(rule_label(opens->name()) + " allows traffic to " + way);
     else if (same_tenant && mine->network() == theirs->network())
-      say("the way to " + way + " is open: VMs of one tenant on one network reach each other");
+      say("traffic to " + way + " is allowed: VMs of one tenant on one network reach each other");
     else
-      return say("nothing opens the way to " + way + ": it is on another " +
-                 (same_tenant ? "network" : "tenant's side") + "; a rule can (`help rule create`)");
+      return say("no rule allows traffic to " + way +
+                 (same_tenant ? ": it is on another network" : ": it belongs to another tenant") +
+                 "; see `help rule create`");
     say_what_is_in_the_way(from.node());
     if (from.node() != to.node()) say_what_is_in_the_way(to.node());
     if (protocol == tcp && q_.port() != 0)
       lines_.set_listener(theirs->address());
     else
-      say("what does not answer there does not listen on that address, or has a firewall of its "
-          "own");
+      say("if the guest does not answer, it is not listening on that address, or its own firewall "
+          "blocks the traffic");
   }
 
  private:
@@ -167,7 +172,7 @@ class reach {
       const auto node = t_.vms_and_nodes.node(node_id{vm->node()});
       if (reach_of(*node).who != pb::Node::REACH_HERE) continue;
       say("VM " + quote(vm->spec().name()) + " is on node " + std::to_string(vm->node()) +
-          ", whose VMs and those of other nodes do not reach each other: see `node show " +
+          ", whose VMs have no connection to VMs on other nodes: see `node show " +
           std::to_string(vm->node()) + "`");
       return false;
     }

@@ -20,8 +20,8 @@ bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answe
            "update it: `cluster status` names it");
   } else if (seconds < least || seconds > most) {
     refuse(answer, errc::invalid_argument,
-           std::to_string(seconds) + " s: " + std::to_string(least) + " to " +
-               std::to_string(most) + " s are possible");
+           std::to_string(seconds) + " s is out of range: it must be " + std::to_string(least) +
+               " to " + std::to_string(most) + " s");
   } else {
     return true;
   }
@@ -45,10 +45,12 @@ void lengthen_leases(const at_work& w) {
 void set(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
   const auto voters = wanted.voters();
   if (wanted.has_voters() && (voters % 2 == 0 || voters > limits::voters_max))
-    return refuse(answer, errc::invalid_argument,
-                  std::to_string(voters) + " voters: an odd number up to " +
-                      std::to_string(limits::voters_max) + " is needed",
-                  "of an even number no more may fail than of one less");
+    return refuse(
+        answer, errc::invalid_argument,
+        std::to_string(voters) + " voters: an odd number up to " +
+            std::to_string(limits::voters_max) + " is needed",
+        w.worded("an even number of voters tolerates no more failures than one voter fewer",
+                 "of an even number no more may fail than of one less"));
   const auto failover = wanted.failover_after_seconds();
   if (wanted.has_failover_after_seconds() && !may_set_failover(w, failover, answer)) return;
   auto& table = std::get<settings_table>(w.tables.all);

@@ -9,12 +9,14 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <utility>
 
 #include "messages/cluster.pb.h"
 #include "runtime/base/names.hpp"
 #include "runtime/state/command_view.hpp"
 #include "runtime/state/history.hpp"
 #include "runtime/state/nouns.hpp"
+#include "runtime/words/reasons.hpp"
 
 namespace blixard::state {
 
@@ -74,6 +76,11 @@ struct at_work {
 
   [[nodiscard]] std::uint32_t level() const noexcept { return tables.level(); }
   [[nodiscard]] moment now() const noexcept { return {applied, time_ms, level()}; }
+  /// Below codes_level the words of a refusal are hashed with the client's session, so they have to
+  /// be those that members of released versions write, byte for byte.
+  [[nodiscard]] std::string worded(std::string today, std::string released) const {
+    return level() < words::codes_level ? std::move(released) : std::move(today);
+  }
 };
 
 // For the rows of a noun (table.hpp): a part of a command goes to who carries it out, a function or

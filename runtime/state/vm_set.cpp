@@ -194,14 +194,13 @@ bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
     if (const auto* n = in.find(node_id{home}); n != nullptr && !found) look(*n);
   if (found) return true;
   if (homes.empty())
-    refuse(answer, errc::unplaceable, "there is no node on which " + vm_label(next) + " could be",
-           "see `node list`");
+    refuse(answer, errc::unplaceable, "no node could run " + vm_label(next), "see `node list`");
   else
     refuse(answer, errc::unplaceable,
            vm_label(next) + " could not start: its disk is on " +
                words::node_names({homes.begin(), homes.end()}),
            "`vm start " + next.spec().name() +
-               "` first: while it runs, its disk is copied to where it is to be");
+               "` first: its disk is copied to the new node while it runs");
   return false;
 }
 
@@ -260,10 +259,10 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
       old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
   // To a guest that has had no seed, the one that appears is its first boot.
   if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
-    return no("has had its first boot: what is for that is not read again",
+    return no("has already booted: first-boot settings are not read again",
               "change it in the guest: `vm console " + old.spec().name() + "`");
   if (!is_at_rest(old))
-    return no("is up: its guest may have read by now what is for its first boot",
+    return no("is up: its guest may already have read its first-boot settings",
               "`vm stop " + old.spec().name() + "` first");
   return true;
 }

@@ -125,7 +125,7 @@ class Network(Case):
                 return "\n".join(cluster.ok("vm", "explain", "web", "--reach", whom)["lines"])
             self.assertIn("something listens there", between("db:80"))
             self.assertIn("nothing listens there", between("db:81"))
-            self.assertIn("nothing opens the way", between("shop/db:80"))
+            self.assertIn("no rule allows traffic", between("shop/db:80"))
         with self.subTest("by IPv6, too"):
             six = cluster.ok("vm", "show", "db")["nics"][0]["address6"]
             self.assertIn(six, says(third, web, "nslookup db.vm.internal"))

@@ -218,7 +218,9 @@ TEST_F(networks, a_bridge_of_the_hosts_needs_none) {
   spec.add_nics()->set_network("bridge:br0");
   spec.add_publish()->set_host(8080);
   spec.mutable_publish(0)->set_guest(80);
-  EXPECT_THAT(f.create(spec, 1).message(), HasSubstr("the LAN gives them"));
+  EXPECT_THAT(
+      f.create(spec, 1).message(),
+      HasSubstr(testing::worded("its addresses are assigned by the LAN", "the LAN gives them")));
 }
 
 TEST_F(networks, a_port_of_all_nodes_is_one_vms) {
@@ -263,16 +265,16 @@ TEST_F(networks, what_is_between_two_vms_is_said) {
   f.observe("web", pb::PHASE_RUNNING);
   EXPECT_THAT(reach(), HasSubstr("'db' is "));
   f.observe("db", pb::PHASE_RUNNING);
-  EXPECT_THAT(reach(), HasSubstr("is open: VMs of one tenant"));
+  EXPECT_THAT(reach(), HasSubstr("is allowed: VMs of one tenant"));
   EXPECT_THAT(reach(), HasSubstr("on node 2: a firewall drops it"));
   EXPECT_THAT(reach(), HasSubstr("to be tried at 10.77.0.3"));
   pb::Command shut;
   shut.mutable_rule_create()->set_name("shut");
   shut.mutable_rule_create()->set_deny(true);
   ASSERT_EQ(code_of(f.run(shut)), errc::ok);
-  EXPECT_THAT(reach(), HasSubstr("rule 'shut' shuts the way"));
+  EXPECT_THAT(reach(), HasSubstr("rule 'shut' denies traffic"));
   on(2, "local");
-  EXPECT_THAT(reach(), HasSubstr("'db' is on node 2, whose VMs and those of other nodes do not"));
+  EXPECT_THAT(reach(), HasSubstr("'db' is on node 2, whose VMs have no connection to VMs on"));
   on(2, "restricted");
   EXPECT_THAT(reach(), HasSubstr("whose VMs have no addresses"));
 }
@@ -286,7 +288,8 @@ TEST_F(networks, no_rules_hold_on_a_bridge) {
     pb::Command c;
     c.mutable_rule_create()->set_name("in");
     c.mutable_rule_create()->set_network(network);
-    EXPECT_THAT(f.run(c).message(), HasSubstr("on which no rules hold"));
+    EXPECT_THAT(f.run(c).message(),
+                HasSubstr(testing::worded("where rules do not apply", "on which no rules hold")));
   }
 }
 

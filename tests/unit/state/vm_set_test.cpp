@@ -493,7 +493,7 @@ TEST_F(vm_with_disk_is_set, the_first_boot_is_prepared_before_it_and_not_behind_
   f.observe("one", pb::PHASE_STOPPED);
   const auto refused = set_hostname("gamma");
   EXPECT_EQ(code_of(refused), errc::invalid_state);
-  EXPECT_THAT(refused.message(), HasSubstr("has had its first boot"));
+  EXPECT_THAT(refused.message(), HasSubstr("has already booted"));
 }
 
 TEST_F(vm_with_disk_is_set, a_vm_that_has_run_without_a_seed_can_get_one) {
