@@ -143,13 +143,13 @@ void cache::plan(const plan_command& command) {
   if (!parse(*c, command.frame->body()) || c->op_case() != pb::Command::kVmCreate) {
     send(to_.router, answers{{{command.from, error_answer(command.from.request,
                                                           make_error(errc::invalid_argument,
-                                                                     "not a command to be planned"),
+                                                                     "this command has no dry run"),
                                                           facts_.self)}}});
     return;
   }
   if (inventory_->level == 0 && !c->vm_create().spec().image().empty()) {
     const auto why = make_error(errc::unsupported,
-                                "some members have an older program, which does not know images",
+                                "some members run an older version, which does not support images",
                                 "update them first: see `cluster status`");
     send(to_.router,
          answers{{{command.from, error_answer(command.from.request, why, facts_.self)}}});

@@ -22,7 +22,8 @@ std::vector<std::string> with_former_lines(std::vector<std::string> own,
   // There must be room for one line more than that which says whose they are.
   if (static_cast<std::size_t>(own.end() - at) + 2 > wanted) {
     if (wanted == usual_log_lines)
-      own.front() = "[blixard] a larger -n shows earlier lines, also those from the node before";
+      own.front() =
+          "[blixard] a larger -n shows earlier lines, including those from the previous node";
     return own;
   }
   if (at != own.begin()) at = std::next(own.insert(at, "---- the last lines on another node ----"));

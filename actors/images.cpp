@@ -74,7 +74,7 @@ void image_manager::propose(const image_command& c) {
   if (facts_.level.load(std::memory_order_relaxed) == 0) {
     pb::Answer unknown;
     unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
-    unknown.set_message("some members have an older program, which does not know images");
+    unknown.set_message("some members run an older version, which does not support images");
     unknown.set_hint("update them first: see `cluster status`");
     if (c.done) c.done(unknown);
     return;

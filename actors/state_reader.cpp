@@ -94,8 +94,8 @@ void state_reader::serve(const origin& from, const frame_ptr& query, answers& ou
 
 void state_reader::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
   if (reads_.wait(from, query, for_a_list)) return;
-  auto e = make_error(errc::overloaded, "more reads wait than this node can queue",
-                      "read the answers, or ask for less");
+  auto e = make_error(errc::overloaded, "too many reads are waiting on this node",
+                      "wait for the answers, or send fewer requests");
   e.retry_after_ms = 100;
   refuse(from, e);
 }
@@ -223,7 +223,7 @@ void state_reader::backup(const origin& from, std::uint64_t id, node_id has_stat
   const auto code = id == 0 ? backups_.begin(system_, from, machine_) : backups_.go_on(from, id);
   if (code == errc::ok) return;
   auto e = code == errc::overloaded
-               ? make_error(code, "this node is handing out as many backups as it can")
+               ? make_error(code, "this node is already sending as many backups as it can")
                : make_error(code, "this node does not have that backup any more", "begin again");
   if (code == errc::overloaded) e.retry_after_ms = 1000;
   refuse(from, e);
@@ -381,7 +381,7 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
   vm.set_tenant(wanted.to_tenant().empty() ? wanted.tenant() : wanted.to_tenant());
   vm.set_name(wanted.to());
   const auto untried = [&](const std::string& why) {
-    a.mutable_lines()->add_lines("nobody has tried the port: " + why);
+    a.mutable_lines()->add_lines("the port was not tested: " + why);
     answer(from, a);
   };
   const auto there = machine_.vm(vm.tenant(), vm.name());
@@ -390,7 +390,7 @@ void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr
   if (!vm_here(from, vm, "nobody listens", frame)) return;
   if (facts_.network == nullptr) return answer(from, a);
   if (port_probes_->load() >= port_probe::most)
-    return untried("this node is trying as many as it can; ask again");
+    return untried("this node is already testing as many ports as it can; try again");
   port_probes_->fetch_add(1);
   system_.spawn<port_probe, caf::detached>(
       to_, *facts_.network, from, std::move(a),

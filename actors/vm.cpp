@@ -379,8 +379,9 @@ void vm_manager::show_lease() {
     spdlog::info("this node has a lease: it may run VMs");
   else
     spdlog::warn(
-        "this node's lease has ended and no leader has renewed it: its VMs ({}) stand still, since "
-        "they may be started elsewhere. They go on once a majority of the members is up and "
+        "this node's lease has ended and no leader has renewed it: its VMs ({}) are frozen, "
+        "because they may be started elsewhere. They resume once a majority of the members is up "
+        "and "
         "connected",
         assigned_.size());
 }
