@@ -312,10 +312,10 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   auto& called = out.config.name;
   if (called.empty()) called = "node-" + number;
   if (reads_as_node_number(called) && called != number && called != "node-" + number)
-    out.warnings.push_back("name: \"" + called +
-                           "\" reads as the number of another node, so commands and answers call "
-                           "this one node " +
-                           number);
+    out.warnings.push_back(
+        "name: \"" + called +
+        "\" looks like the id of another node, so commands and answers refer to this one as node " +
+        number);
   return out;
 }
 

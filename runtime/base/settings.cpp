@@ -179,11 +179,11 @@ constexpr std::array settings{
               return store_choice(c.overcommit, v, {"conservative", "moderate", "aggressive"});
             }},
     setting{"copies-after", "DURATION", single,
-            "when a node is away so long, make copies of its disks elsewhere [10m]",
+            "copy the disks of a node elsewhere after it is down this long [10m]",
             [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); }},
     setting{"label", "K=V", table, "a label of this node, which VMs can require", add_label},
-    setting{"backend", "qemu|process", list, "what VMs may run in here [all that work]",
-            add_backend},
+    setting{"backend", "qemu|process", list,
+            "backends that VMs may use on this node [all that work]", add_backend},
     setting{"guest-kernel", "FILE", single, "kernel for VMs that name none [that of blixard guest]",
             [](cfg& c, str v) { return store_text(c.guest_kernel, v); }},
     setting{"guest-initrd", "FILE", single, "initrd for VMs that name none [that of blixard guest]",
@@ -203,8 +203,8 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store_text(c.tls.key, v); }},
     setting{"log-level", "LEVEL", single,
             "what to log: trace, debug, info, warn, error, critical, off [info]", set_log_level},
-    setting{"dial", "ID=HOST:PORT", table, "dial this node there, whatever address it has",
-            add_dial},
+    setting{"dial", "ID=HOST:PORT", table,
+            "connect to node ID at this address, not at the advertised one", add_dial},
     setting{"tick-ms", "N", single, "unit of Raft's time, in milliseconds [10]",
             [](cfg& c, str v) { return store_milliseconds(c.tick_ms, v); }},
     setting{"heartbeat-ms", "N", single, "time between the heartbeats of a leader [50]",
@@ -285,9 +285,10 @@ tl::expected<void, config_error> check_network(const node_config& c) {
                 "an open port without mutual TLS is refused: give tls-ca, tls-cert and tls-key "
                 "(`blixard certs` makes some to try), or bind to 127.0.0.1 or [::1]");
   if ((c.bind.host == "0.0.0.0" || c.bind.host == "::") && !c.advertise)
-    return stop(exit_code::configuration,
-                "bind: " + to_string(c.bind) + " is no address that others can dial",
-                "advertise says where they reach this node, such as 192.168.1.10:7001");
+    return stop(
+        exit_code::configuration,
+        "bind: " + to_string(c.bind) + " is not an address that others can connect to",
+        "set advertise to the address at which they reach this node, such as 192.168.1.10:7001");
   return {};
 }
 
