@@ -126,7 +126,8 @@ tl::expected<void, error> choose_format(vm_facts& facts, const pb::VmSpec& spec,
 error with_folder(error e, const pb::VmSpec& spec) {
   const auto& image = spec.qemu().disk_image();
   if (e.code == errc::not_found && !image.empty() && image.front() != '/')
-    e.hint = "'" + image + "' is no absolute path: it counts from the folder in which the node " +
+    e.hint = "'" + image +
+             "' is not an absolute path: it is relative to the folder in which the node " +
              "was started";
   return e;
 }
@@ -164,9 +165,9 @@ bool has_boot_code(std::string_view head) {
 }
 
 tl::unexpected<error> needs_uefi() {
-  return tl::unexpected(make_error(errc::unsupported,
-                                   "its disk has a system that needs UEFI, which VMs do not have",
-                                   "use an image that a BIOS starts, too, or give it a --kernel"));
+  return tl::unexpected(
+      make_error(errc::unsupported, "its disk has a system that needs UEFI, which VMs do not have",
+                 "use an image that also boots with a BIOS, or give the VM a --kernel"));
 }
 
 tl::unexpected<error> boots_nothing() {
@@ -279,9 +280,9 @@ tl::expected<void, error> plan_process(launch_plan& plan, const pb::VmSpec& spec
   if (plan.argv.front().empty())
     return tl::unexpected(make_error(errc::invalid_argument, "the command is empty"));
   if (std::ranges::any_of(plan.argv, has_nul))
-    return tl::unexpected(
-        make_error(errc::invalid_argument,
-                   "an argument of the command has a NUL: no process can be given it"));
+    return tl::unexpected(make_error(
+        errc::invalid_argument,
+        "an argument of the command contains a NUL byte, which cannot be passed to a process"));
   plan.env = {default_path, "LANG=C.UTF-8",
               "HOME=" + absolute(context.directory + "/" + name_of::work),
               "BLIXARD_VM=" + spec.name()};

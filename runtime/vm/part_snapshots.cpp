@@ -19,10 +19,12 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
   if (!vm_.wanted || vm_.wanted->spec().disk_bytes() == 0)
     return no(errc::invalid_state, "has no disk of its own");
   if (!vm_.wanted->spec().qemu().disk_image().empty())
-    return no(errc::unsupported, "has its system in a file of yours, which a snapshot would lack",
-              "an image of the cluster can be kept whole: see `help image add`");
+    return no(errc::unsupported,
+              "boots from a --disk-image file, which a snapshot would not include",
+              "snapshots work for a VM that was created with --image: see `help image add`");
   if (is_under_way())
-    return no(errc::overloaded, "has a snapshot taken already", "try again when that is done");
+    return no(errc::overloaded, "already has a snapshot in progress",
+              "try again when that is done");
   if (vm_.is_up() && !qemu_.is_ready())
     return no(errc::unavailable, "has a QEMU that does not answer");
   // QEMU would wait for them, and hear nobody until then.
@@ -37,7 +39,7 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
   }
   if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
     vm_.environment.make_disks(vm_.id, std::move(unmade));
-    return no(errc::unavailable, "has a disk that is being made of its image",
+    return no(errc::unavailable, "has a disk that is still being created from its image",
               "try again in a moment");
   }
   auto locks = lock_disks(facts);
@@ -92,10 +94,8 @@ tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const 
   const bool is_own = disk.name.empty();
   const bool was_written = is_own ? files.written != vm_files::place::none : attached->written;
   if (was_written)
-    return tl::unexpected(make_error(errc::invalid_state,
-                                     "has a disk whose file is not here any "
-                                     "more: " +
-                                         disk.file));
+    return tl::unexpected(make_error(
+        errc::invalid_state, "has a disk whose file is missing on this node: " + disk.file));
   const auto made =
       path_of_made_disk(vm_.environment.options().data_dir, is_own ? files.own_disk : attached->id);
   disk.file = std::filesystem::exists(made, unknown) ? made : std::string{};
