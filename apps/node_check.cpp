@@ -119,11 +119,10 @@ start_result<void> check_ports(const node_config& config) {
   if (!bind) return refused(exit_code::configuration, bind.error().message);
   if (auto ok = check_port(*bind, node); !ok) return ok;
   const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
-  if (!metrics)
-    return refused(exit_code::bind, "metrics: no address is known of " + config.metrics.host);
+  if (!metrics) return refused(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
   if (overlap(*bind, *metrics))
     return refused(exit_code::bind, "metrics: " + metrics->to_string() +
-                                        " is the port of bind, too. Each needs its own");
+                                        " is also used by bind. Each needs its own port");
   return check_port(*metrics, node);
 }
 

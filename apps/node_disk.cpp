@@ -116,13 +116,13 @@ void tell_of_copy(const node_config& config, const storage::recovery& found) {
   if (knows_others(config, found))
     spdlog::warn(
         "{} is a copy of this node's data directory, maybe an old one: this node does not vote "
-        "before the other members have brought it up. If all of them start with copies, they vote "
-        "anew, and the newest copy counts",
+        "until the other members have brought it up to date. If all members start from copies, "
+        "they hold a new election, and the newest copy wins",
         config.data_dir);
   else
     spdlog::warn(
-        "{} is a copy of this node's data directory. As the only member it goes on with what the "
-        "copy has; what was written after it was made is not there",
+        "{} is a copy of this node's data directory. This node is the only member, so it continues "
+        "with the data in the copy. Anything written after the copy was made is missing",
         config.data_dir);
 }
 
@@ -244,7 +244,7 @@ start_result<node_disk> open_disk(const node_config& config) {
   disk.raft = consensus::take_log(found);
   if (disk.cluster.value() != 0) {
     if (config.bootstrap)
-      spdlog::warn("--bootstrap makes no new cluster: {} has the data of cluster {:016x} already",
+      spdlog::warn("--bootstrap is ignored: {} already contains the data of cluster {:016x}",
                    config.data_dir, disk.cluster.value());
     return disk;
   }
@@ -279,8 +279,8 @@ void save_peers(const std::string& data_dir, const std::vector<actors::member_ad
 
 start_result<void> start_over(node_disk& disk, blixard::term known) {
   spdlog::warn(
-      "this node is or was a member and its data directory is empty: the others bring it up, until "
-      "then it does not vote");
+      "this node is or was a member and its data directory is empty: it does not vote until the "
+      "other members have brought it up to date");
   if (auto r = consensus::start_over(*disk.store, known, disk.raft.hard); !r)
     return fail(r.error());
   disk.repair = random_bits();
@@ -318,7 +318,7 @@ std::string no_cluster_yet(const node_config& config) {
 }
 
 std::string not_dialled(const std::string& address) {
-  return "advertise: \"" + address + "\" is no address that others can dial";
+  return "advertise: \"" + address + "\" is not an address that others can connect to";
 }
 
 start_result<void> check_certificate(const node_config& config, const tls_ptr& tls) {
@@ -333,7 +333,7 @@ start_result<void> check_certificate(const node_config& config, const tls_ptr& t
   const auto got = ask({others, tls}, frame_kind::local, to_slice(who), 2000);
   if (got.code != errc::unauthenticated) return {};
   if (!tls) return fail(exit_code::tls, "the other members use TLS: " + got.why);
-  return fail(exit_code::tls, "the other members do not take this certificate: " + got.why);
+  return fail(exit_code::tls, "the other members do not accept this certificate: " + got.why);
 }
 
 start_result<admission_ticket> ask_to_join(const node_config& config, const tls_ptr& tls,

@@ -231,7 +231,7 @@ class Start(Case):
             eventually("it leads", node.is_ready)
             self.assertEqual(node.ok("cluster", "status")["cluster_id"], cluster)
             self.serves(node)
-        self.assertEqual(node.log().count("--bootstrap makes no new cluster"), 1)
+        self.assertEqual(node.log().count("--bootstrap is ignored"), 1)
 
     def test_a_node_without_a_cluster_must_be_told_which(self):
         said = self.refused(CONFIGURATION, Node(self.folder, 1, ["--backend", "process"]))

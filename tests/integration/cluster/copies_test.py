@@ -96,7 +96,7 @@ class Copies(Case):
         node.start()
         cluster.wait_ready()
         self.assertEqual(node.ok("kv", "get", "kept")["value"], "1")
-        self.assertIn("As the only member it goes on", node.log())
+        self.assertIn("is the only member, so it continues", node.log())
 
     def refuses_to_run_beside(self, original, copy, *flags):
         twin = Node(self.folder / "twin", original.number, original.flags, original.env)
