@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: "no node knows a leader: nothing can be changed"
           description: >-
-            Too few voting nodes run, or they do not reach each other. The VMs stand still until there is a leader
+            Too few voting nodes run, or they do not reach each other. The VMs are frozen until there is a leader
             again. Bring hosts and network back: nothing else is needed. If a majority is lost for good, run `blixard
             recover --dry-run` on each host that is left: it shows which one knows most.
       - alert: BlixardNodeCutOff
@@ -31,7 +31,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader: its VMs stand still"
+          summary: "{{ $labels.instance }} knows no leader: its VMs are frozen"
           description: >-
             This node does not reach the others, although Prometheus reaches it. Look at its /readyz and at the
             network between the hosts, and with TLS at certificates and clocks.
@@ -114,7 +114,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} killed VMs because its lease ran out"
           description: >-
-            When a node loses its lease, its VMs stand still. These were killed instead: they did not stand still in
+            When a node loses its lease, its VMs are frozen. These were killed instead: they could not be frozen in
             time, their host shut down meanwhile, or the node was removed from the cluster. Look for a host without
             processor time, or one that was paused.
       - alert: BlixardMemoryNearlyAllocated
