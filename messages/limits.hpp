@@ -1,4 +1,4 @@
-// The limits that several parts share, each with its unit and why it is what it is. Relations between
+// The limits that several parts share, with units and why each is what it is. Relations between
 // them are asserted here; the behaviour at each limit has a test beside the code that enforces it.
 #pragma once
 
