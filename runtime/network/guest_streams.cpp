@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <tuple>
 
 namespace blixard::network {
 namespace {
@@ -18,9 +19,24 @@ constexpr auto patience = 120s;              // with servers, whose answer may n
 
 }  // namespace
 
+bool guest_streams::make_room(const std::string& whose) {
+  std::map<std::string_view, std::size_t> had;
+  for (const auto& [number, s] : all_) ++had[s.whose];
+  const auto own = had[whose];
+  if (all_.size() < most_ && own < of_a_guest) return true;
+  const auto most = std::ranges::max_element(had, {}, [](const auto& g) { return g.second; });
+  const std::string_view loser = most->second > own ? most->first : std::string_view{whose};
+  const auto is_busy = [](const one& s) { return s.waits || !s.out.empty(); };
+  const auto oldest = std::ranges::min_element(all_, {}, [&](const auto& s) {
+    return std::tuple{s.second.whose != loser, is_busy(s.second), s.second.until};
+  });
+  if (oldest == all_.end() || (loser == whose && is_busy(oldest->second))) return false;
+  all_.erase(oldest);
+  return true;
+}
+
 void guest_streams::add(unique_fd fd, const std::string& whose) {
-  const auto theirs = std::ranges::count(all_, whose, [](const auto& s) { return s.second.whose; });
-  if (!fd || all_.size() >= most_ || static_cast<std::size_t>(theirs) >= of_a_guest) return;
+  if (!fd || !make_room(whose)) return;
   all_[++number_] = {.fd = std::move(fd), .whose = whose, .until = steady::now() + silence};
 }
 

@@ -1,6 +1,6 @@
 // Guests that ask for names by TCP, as they do for answers that are too long for UDP (RFC 7766):
-// one question at a time, each with its length in front. There are so many at a time, and few of
-// one guest; one that says nothing is left alone.
+// one question at a time, each with its length in front. There are so many at a time, and fewer
+// of one guest. A new one takes the place of an idle one, of the guest that has most.
 #pragma once
 
 #include <poll.h>
@@ -21,7 +21,7 @@ namespace blixard::network {
 
 class guest_streams {
  public:
-  static constexpr std::size_t of_a_guest = 4;
+  static constexpr std::size_t of_a_guest = 32;
   /// Which stream it was, for answer(), and whose.
   using asked = std::function<void(std::uint64_t stream, const std::string& whose,
                                    std::string_view question)>;
@@ -46,6 +46,8 @@ class guest_streams {
     steady::time_point until;
   };
 
+  /// False: there is none for that guest.
+  bool make_room(const std::string& whose);
   /// False: it has ended.
   static bool write(one& s);
   static bool read(one& s);

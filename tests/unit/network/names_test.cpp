@@ -10,6 +10,7 @@
 #include <atomic>
 #include <thread>
 
+#include "runtime/network/guest_streams.hpp"
 #include "runtime/network/inquiries.hpp"
 #include "runtime/network/link_sockets.hpp"
 #include "runtime/network/resolv_conf.hpp"
@@ -176,6 +177,38 @@ TEST_F(asking, a_guest_that_asks_without_end_only_costs_its_own_answers) {
   EXPECT_EQ(all.size(), 4U);
   run_until_answered();
   EXPECT_EQ(heard["modest"], answer_to(question('m'), 0));
+}
+
+TEST(guest_streams, a_new_one_takes_the_place_of_an_idle_one_of_who_has_most) {
+  guest_streams all{guest_streams::of_a_guest + 1};
+  std::vector<unique_fd> ends;
+  const auto add = [&](const std::string& whose) {
+    std::array<int, 2> pair{};
+    ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair.data()), 0);
+    ends.emplace_back(pair[0]);
+    all.add(unique_fd{pair[1]}, whose);
+  };
+  const auto closed = [&] {
+    std::vector<std::size_t> out;
+    char one = 0;
+    for (std::size_t i = 0; i < ends.size(); ++i)
+      if (::recv(ends[i].get(), &one, 1, MSG_PEEK) == 0) out.push_back(i);
+    return out;
+  };
+  for (std::size_t i = 0; i < guest_streams::of_a_guest; ++i) add("greedy");
+  EXPECT_THAT(closed(), ::testing::IsEmpty());
+  ASSERT_EQ(::write(ends[0].get(), "\0\1?", 3), 3);
+  std::vector<pollfd> fds;
+  all.add_to(fds);
+  ASSERT_EQ(::poll(fds.data(), fds.size(), 0), 1);
+  std::string asked;
+  all.turn(fds, [&](std::uint64_t, const std::string&, std::string_view what) { asked = what; });
+  EXPECT_EQ(asked, "?");
+  add("greedy");
+  EXPECT_THAT(closed(), ElementsAre(1)) << "the first one waits for its answer";
+  add("modest");
+  add("modest");
+  EXPECT_THAT(closed(), ElementsAre(1, 2));
 }
 
 TEST_F(asking, members_of_groups_are_few_for_many_links) {
