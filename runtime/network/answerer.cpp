@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <chrono>
 #include <map>
 #include <set>
@@ -37,9 +38,12 @@ constexpr std::uint16_t dns_port = 53;
 constexpr int waiting_streams = 64;        // that nobody has looked at yet
 constexpr auto router_word_every = 10min;  // it holds for 15 times as long
 constexpr auto try_again_after = 5s;       // to have a port that another program had
+constexpr auto no_files_for = 200ms;       // then a guest that waits is let in, if it can be
 
-/// Where guests of a network ask for names.
+/// Where guests of a network ask for names, and to keep their addresses. No socket is bound to all
+/// addresses: it would take the packets for the host's own servers.
 struct counter {
+  link_socket renewals;
   link_socket questions;
   unique_fd streams;
 };
@@ -105,7 +109,7 @@ class answerer::desk {
   [[nodiscard]] const guest* guest_at(unsigned link) const;
   template <class Answer>
   void each_packet(const link_socket& from, Answer answer);
-  void on_dhcp();
+  void on_dhcp(const link_socket& from);
   void on_dhcp6();
   void on_router();
   void on_dns(const link_socket& from);
@@ -125,7 +129,7 @@ class answerer::desk {
   inquiries inquiries_{names_for(descriptor_limit()) / 2};
   guest_streams streams_{names_for(descriptor_limit()) / 2};
   steady::time_point next_router_word_ = steady::now() + router_word_every;
-  steady::time_point next_try_;
+  steady::time_point next_try_, next_stream_;
   std::string trouble_;
   std::array<char, 65'535> buffer_{};
   const std::string server_;
@@ -179,10 +183,13 @@ void answerer::desk::open_sockets() {
     return;
   }
   need(
-      static_cast<bool>(dhcp_), [&] { return dhcp_.open(0, dhcp_port); }, "addresses", "UDP",
-      dhcp_port);
+      static_cast<bool>(dhcp_), [&] { return dhcp_.open(INADDR_BROADCAST, dhcp_port); },
+      "addresses", "UDP", dhcp_port);
   for (const auto at : gateways) {
     auto& c = counters_[at];
+    need(
+        static_cast<bool>(c.renewals), [&] { return c.renewals.open(at, dhcp_port); }, "addresses",
+        "UDP", dhcp_port);
     need(
         static_cast<bool>(c.questions), [&] { return c.questions.open(at, dns_port); }, "names",
         "UDP", dns_port);
@@ -214,16 +221,18 @@ void answerer::desk::turn(int wake) {
                           {dhcp_.fd(), POLLIN, 0},
                           {dhcp6_.fd(), POLLIN, 0},
                           {router_.fd(), POLLIN, 0}};
+  const bool takes_streams = steady::now() >= next_stream_;
   for (const auto& [at, c] : counters_) {
+    fds.push_back({c.renewals.fd(), POLLIN, 0});
     fds.push_back({c.questions.fd(), POLLIN, 0});
-    fds.push_back({c.streams.get(), POLLIN, 0});
+    fds.push_back({takes_streams ? c.streams.get() : -1, POLLIN, 0});
   }
   const auto asked = fds.size();
   inquiries_.add_to(fds);
   const auto streams = fds.size();
   streams_.add_to(fds);
   tell_all_of_routers();
-  const bool is_busy = inquiries_.size() + streams_.size() != 0;
+  const bool is_busy = inquiries_.size() + streams_.size() != 0 || !takes_streams;
   const int wait_ms = is_busy ? 200 : trouble_.empty() ? 60'000 : 5'000;
   (void)::poll(fds.data(), fds.size(), wait_ms);
   const std::span all{fds};
@@ -236,11 +245,12 @@ void answerer::desk::turn(int wake) {
     on_name({&s->first, &s->second}, question, true,
             [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
   });
-  if (fds[1].revents != 0) on_dhcp();
+  if (fds[1].revents != 0) on_dhcp(dhcp_);
   if (fds[2].revents != 0) on_dhcp6();
   if (fds[3].revents != 0) on_router();
   std::size_t at = 4;
   for (const auto& [gateway, c] : counters_) {
+    if (fds[at++].revents != 0) on_dhcp(c.renewals);
     if (fds[at++].revents != 0) on_dns(c.questions);
     if (fds[at++].revents != 0) on_streams(c);
   }
@@ -256,8 +266,8 @@ void answerer::desk::each_packet(const link_socket& from, Answer answer) {
   }
 }
 
-void answerer::desk::on_dhcp() {
-  each_packet(dhcp_, [this](const link_socket::packet& p, const guest& g) {
+void answerer::desk::on_dhcp(const link_socket& from) {
+  each_packet(from, [&from](const link_socket::packet& p, const guest& g) {
     const auto& offered = g.at->offered;
     const auto answer = dhcp_answer(p.bytes, offered);
     if (answer.empty()) return;
@@ -265,7 +275,7 @@ void answerer::desk::on_dhcp() {
     to.sin_family = AF_INET;
     to.sin_port = htons(dhcp_client_port);
     to.sin_addr.s_addr = htonl(dhcp_destination(p.bytes, answer));
-    dhcp_.send(p.link, to, answer, offered.gateway);
+    from.send(p.link, to, answer, offered.gateway);
   });
 }
 
@@ -321,6 +331,8 @@ void answerer::desk::on_streams(const counter& c) {
     socklen_t size = sizeof from;
     unique_fd fd{::accept4(c.streams.get(), reinterpret_cast<sockaddr*>(&from), &size,
                            SOCK_CLOEXEC | SOCK_NONBLOCK)};
+    // Without room for it the connection stays in the queue, and poll() would never wait.
+    if (!fd && errno != EAGAIN) next_stream_ = steady::now() + no_files_for;
     if (!fd) return;
     const auto link = by_address_.find(ntohl(from.sin_addr.s_addr));
     if (link != by_address_.end()) streams_.add(std::move(fd), *guests_.at(link->second).link);

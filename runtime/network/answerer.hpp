@@ -6,7 +6,7 @@
 // A guest can only cost its own answers: the filter lets through so many questions of each, and
 // those on their way to a server make room for others' (inquiries.hpp). All that is open here has
 // its part of the files that the node may have open (base/descriptors.hpp), however many VMs there
-// are.
+// are. Only the three sockets of each network with a VM here are of the part for VMs.
 #pragma once
 
 #include <cstddef>

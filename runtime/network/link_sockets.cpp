@@ -1,13 +1,19 @@
 #include "runtime/network/link_sockets.hpp"
 
 #include <arpa/inet.h>
+#include <linux/filter.h>
 #include <netinet/icmp6.h>
+#include <netinet/udp.h>
 #include <sys/uio.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstddef>
 #include <cstring>
+#include <string>
+
+#include "runtime/network/big_endian.hpp"
 
 namespace blixard::network {
 namespace {
@@ -77,13 +83,17 @@ int link_socket::open(ipv4 address, std::uint16_t port) {
 }
 
 int link_socket::open6(std::uint16_t port) {
-  if (const int failed = begin(AF_INET6, SOCK_DGRAM, 0); failed != 0) return failed;
-  const int one = 1;
-  ::setsockopt(fd_.get(), IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof one);
-  sockaddr_in6 where{};
-  where.sin6_family = AF_INET6;
-  where.sin6_port = htons(port);
-  if (::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&where), sizeof where) == 0) return 0;
+  if (const int failed = begin(AF_INET6, SOCK_RAW, IPPROTO_UDP); failed != 0) return failed;
+  raw_port_ = port;
+  std::array<sock_filter, 4> to_port{{{BPF_LD | BPF_H | BPF_ABS, 0, 0, offsetof(udphdr, dest)},
+                                      {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, port},
+                                      {BPF_RET | BPF_K, 0, 0, UINT32_MAX},
+                                      {BPF_RET | BPF_K, 0, 0, 0}}};
+  const sock_fprog only{to_port.size(), to_port.data()};
+  const int checksum_at = offsetof(udphdr, check);
+  if (::setsockopt(fd_.get(), SOL_SOCKET, SO_ATTACH_FILTER, &only, sizeof only) == 0 &&
+      ::setsockopt(fd_.get(), IPPROTO_IPV6, IPV6_CHECKSUM, &checksum_at, sizeof checksum_at) == 0)
+    return 0;
   const int failed = errno;
   close();
   return failed;
@@ -118,6 +128,12 @@ std::optional<link_socket::packet> link_socket::next(std::span<char> buffer) con
   out.link = link_of(message);
   out.bytes = {buffer.data(), static_cast<std::size_t>(n)};
   out.from_size = message.msg_namelen;
+  if (raw_port_ == 0) return out;
+  udphdr head{};
+  if (out.bytes.size() >= sizeof head) std::memcpy(&head, out.bytes.data(), sizeof head);
+  reinterpret_cast<sockaddr_in6&>(out.from).sin6_port = head.source;
+  // Others may have come before the socket had its filter.
+  out.bytes = ntohs(head.dest) == raw_port_ ? out.bytes.substr(sizeof head) : std::string_view{};
   return out;
 }
 
@@ -155,7 +171,13 @@ void link_socket::send(unsigned link, const sockaddr_in6& to, std::string_view b
   by.ipi6_ifindex = link;
   auto where = to;
   where.sin6_scope_id = link;
-  send_by(IPPROTO_IPV6, IPV6_PKTINFO, by, where, bytes);
+  where.sin6_port = 0;  // all of them are raw
+  std::string head;
+  if (raw_port_ != 0)
+    head = big_endian(raw_port_, 2) + big_endian(ntohs(to.sin6_port), 2) +
+           big_endian(static_cast<std::uint32_t>(sizeof(udphdr) + bytes.size()), 2) +
+           big_endian(0, 2);
+  send_by(IPPROTO_IPV6, IPV6_PKTINFO, by, where, head.append(bytes));
 }
 
 // ---------------------------------------------------------------- groups

@@ -29,8 +29,9 @@ class link_socket {
 
   // Answers: the error's number; 0: it is open.
 
-  /// UDP; `address`: of this host, there or not yet, or 0 for all.
+  /// UDP; `address`: of this host, there or not yet, or that of broadcasts.
   int open(ipv4 address, std::uint16_t port);
+  /// UDP, by a raw socket. It gets copies, so a server of the host keeps the port and its packets.
   int open6(std::uint16_t port);
   /// Of ICMPv6 only who looks for a router.
   int open_for_routers();
@@ -51,6 +52,7 @@ class link_socket {
                std::string_view bytes) const;
 
   unique_fd fd_;
+  std::uint16_t raw_port_ = 0;  // of open6(): the heads of UDP are ours to read and write
 };
 
 /// The links at which this host hears what goes to all its routers and servers for DHCPv6. A socket
