@@ -19,6 +19,8 @@
 #include "messages/cluster.pb.h"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/capabilities.hpp"
+#include "runtime/network/clouds.hpp"
+#include "runtime/network/conflicts.hpp"
 #include "runtime/network/tools.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/vm/host.hpp"
@@ -229,6 +231,8 @@ node_network open_network(const node_config& config, const std::string& advertis
     if (!alone) lead_in((*space)->way_out(), here, out);
     out.reason += "; in a namespace of the node's own, since it is not root";
     out.space = (*space)->path();
+    // The routes of the host are not seen from there.
+    here.cloud_router = network::cloud_router(network::routes_of_host());
   }
   out.host = std::make_unique<network::host_network>(
       std::move(*carrier), std::move(here),
