@@ -32,6 +32,11 @@ namespace {
 
 constexpr std::string_view lock_name = "blixard-network";
 constexpr int overlay_id = 7700;
+/// ARP is answered for all addresses of the host but those of 127.0.0.0/8. The kernel takes the
+/// higher one of a link's setting and that of all links, which is 1 or 2 on hardened hosts.
+constexpr int tap_arp_ignore = 3;
+/// In place of a table's text: the kernel may have one, and nobody knows what is in it.
+constexpr const char* unknown_table = "unknown";
 constexpr std::array links_between_hosts{overlay, tunnel_link};
 
 /// Stands at the main link between the hosts, which lives as long as all the rest: whose it is, and
@@ -85,7 +90,15 @@ std::set<std::string> own_addresses() {
 
 /// Whether the kernel has for a VM's link what make_tap() sets.
 bool is_set(const link_state& l, bool has_ipv6) {
-  return l.answers_for_others && l.has_ipv6 == has_ipv6 && !(has_ipv6 && l.hears_routers);
+  return l.answers_for_others && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
+         !(has_ipv6 && l.hears_routers);
+}
+
+/// Whether packets of VMs are routed from it.
+bool is_routed(const std::string& link) { return is_tap(link) || is_between_hosts(link); }
+
+bool forwards_all(const link_state& l, bool has_ipv6) {
+  return l.forwards4 && (l.forwards6 || !has_ipv6 || !l.has_ipv6);
 }
 
 /// In a table as nft lists it. None of ours is: somebody has flushed it.
@@ -164,6 +177,11 @@ void carrier::find_old() {
   looked_ = true;
   const auto there = read_kernel_state().value_or(kernel_state{});
   for (const auto& line : there.lines) {
+    if (line.starts_with("rule ")) {
+      const auto to = line.substr(line.find(" to ") + 4);
+      const auto subnet = to.substr(0, to.find(' '));
+      made_["6 " + subnet] = rule_for(subnet);
+    }
     constexpr std::string_view begin = "route replace ";
     if (!line.starts_with(begin)) continue;
     const auto route = line.substr(begin.size());
@@ -173,16 +191,20 @@ void carrier::find_old() {
     made_[(is_end ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
         .make = line, .remove = "route del " + to + " proto " + std::to_string(route_protocol)};
   }
+  bool is_marked = false, has_had_vms = false;
   for (const auto& [name, l] : there.links) {
-    if (name.starts_with("bx")) links_.insert(name);
+    if (is_our_link(name)) links_.insert(name);
     for (const auto& f : all_forwarding)
       if (is_between_hosts(name) && l.alias.find(f.was_off) != std::string::npos)
         was_off_.insert(f.setting);
-    has_forwarded_ = has_forwarded_ || name.starts_with(tap_prefix);
+    is_marked = is_marked || (is_between_hosts(name) && !l.alias.empty());
+    // A VM's guard makes its link, too, and may be faster. Only a node gives it an alias.
+    has_had_vms = has_had_vms || (is_tap(name) && !l.alias.empty());
   }
+  has_forwarded_ = is_marked && has_had_vms;
   has_walls_ = run_tool({nft_, "-t", "list", "table", "ip", "blixard"}).ok();
   if (run_tool({nft_, "-t", "list", "table", "bridge", "blixard"}).ok())
-    bridge_filter_ = "of a former life";
+    bridge_filter_ = unknown_table;
 }
 
 bool carrier::make_overlay(const host& here) {
@@ -264,6 +286,20 @@ void carrier::forward_packets(const plan& wanted, const host& here) {
          "); it did not before, and does not when the node is removed");
 }
 
+/// Each link has a setting of its own, which begins as `conf/default` says.
+void carrier::forward_at_links(const kernel_state& there) {
+  for (const auto& name : links_) {
+    const auto link = there.links.find(name);
+    const bool is_right = link != there.links.end() && forwards_all(link->second, has_ipv6_);
+    if (is_right || !is_routed(name)) continue;
+    set_kernel("ipv4/conf/" + name + "/forwarding", "1");
+    const auto six = "ipv6/conf/" + name + "/forwarding";
+    if (!has_ipv6_ || kernel_has(six) != "0") continue;
+    keep_hearing_routers();  // the kernel forgets them whichever link it is
+    set_kernel(six, "1");
+  }
+}
+
 /// False: there is none.
 bool carrier::make_tap(const std::string& tap, bool has_ipv6) {
   if (::if_nametoindex(tap.c_str()) == 0)
@@ -274,12 +310,14 @@ bool carrier::make_tap(const std::string& tap, bool has_ipv6) {
   links_.insert(tap);
   allow_ipv6(tap, has_ipv6);
   set_kernel("ipv4/conf/" + tap + "/proxy_arp", "1");
+  set_kernel("ipv4/conf/" + tap + "/arp_ignore", std::to_string(tap_arp_ignore));
   set_kernel("ipv4/neigh/" + tap + "/proxy_delay", "0");
   return true;
 }
 
 /// Behind a bridge that knows of VLANs the host itself has to be on this one.
 void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
+  if (bridge_filter_ != wanted.bridge_filter) return;  // it keeps the VLANs from the host
   batch next;
   std::vector<std::string> fresh;
   for (const auto& v : wanted.vlans) {
@@ -301,18 +339,26 @@ void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
 
 void carrier::make_taps(const plan& wanted, const kernel_state& there) {
   const link_state nothing;
+  ownerless_.clear();
   for (const auto& tap : wanted.taps) {
     const auto found = there.links.find(tap);
     const auto& now = found == there.links.end() ? nothing : found->second;
     if (!is_set(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
     links_.insert(tap);
-    if (!now.has_owner) vm::own_tap(tap);
+    if (!now.has_owner) ownerless_.insert(tap);
     const bool takes = wanted.from_localhost.contains(tap);
     if (takes != now.takes_localhost)
       set_kernel("ipv4/conf/" + tap + "/route_localnet", takes ? "1" : "0");
   }
   from_localhost_ = wanted.from_localhost;
   has_ipv6_ = wanted.has_ipv6;
+  own_taps();
+}
+
+void carrier::own_taps() {
+  std::erase_if(ownerless_, [](const std::string& tap) {
+    return ::if_nametoindex(tap.c_str()) == 0 || vm::own_tap(tap);
+  });
 }
 
 /// What is no longer wanted of ours.
@@ -347,12 +393,24 @@ void carrier::run_steps(const plan& wanted, const kernel_state& there) {
 /// What the tools have said; empty: all went well.
 std::string carrier::run(const batch& b) const {
   std::string out;
-  for (const auto& [tool, lines] : {std::pair{&ip_, &b.ip}, std::pair{&bridge_, &b.bridge}}) {
-    if (lines->empty()) continue;
-    const auto done = run_tool({*tool, "-force", "-batch", "-"}, *lines);
-    if (!done.ok()) out += (out.empty() ? "" : "; ") + complaint_of(*tool, done);
-  }
+  const auto feed = [&](std::vector<std::string> argv, const std::string& lines) {
+    if (lines.empty()) return;
+    argv.insert(argv.end(), {"-force", "-batch", "-"});
+    const auto done = run_tool(argv, lines);
+    if (!done.ok()) out += (out.empty() ? "" : "; ") + complaint_of(argv[0], done);
+  };
+  feed({ip_}, b.ip);
+  feed({ip_, "-6"}, b.ip6);
+  feed({bridge_}, b.bridge);
   return out;
+}
+
+/// All changes of our own go by it: any other one is harm.
+outcome carrier::change_tables(const std::string& commands) {
+  watch_.begin_own();
+  auto done = run_tool({nft_, "-f", "-"}, commands);
+  watch_.end_own(done.ok());
+  return done;
 }
 
 void carrier::set_filter(const std::string& text) {
@@ -361,12 +419,11 @@ void carrier::set_filter(const std::string& text) {
     return all.find("table ip6 blixard {") != std::string::npos;
   };
   const bool may_have_6 = filter_.empty() || has_6(filter_);  // of a process before this one
-  auto done = run_tool({nft_, "-f", "-"}, filter_change(filter_, text));
+  auto done = change_tables(filter_change(filter_, text));
   // Somebody has had a hand in it.
-  if (!done.ok() && !filter_.empty()) done = run_tool({nft_, "-f", "-"}, text);
+  if (!done.ok() && !filter_.empty()) done = change_tables(text);
   if (!done.ok()) note(complaint_of("nft", done));
-  if (done.ok() && may_have_6 && !has_6(text))
-    (void)run_tool({nft_, "delete", "table", "ip6", "blixard"});
+  if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
   filter_ = done.ok() ? text : std::string{};
   has_walls_ = has_walls_ || done.ok();
 }
@@ -374,8 +431,8 @@ void carrier::set_filter(const std::string& text) {
 void carrier::set_bridge_filter(const std::string& text) {
   if (text == bridge_filter_) return;
   if (text.empty()) {
-    (void)run_tool({nft_, "delete", "table", "bridge", "blixard"});
-  } else if (const auto done = run_tool({nft_, "-f", "-"}, text); !done.ok()) {
+    (void)change_tables("delete table bridge blixard\n");
+  } else if (const auto done = change_tables(text); !done.ok()) {
     return note("VMs on bridges may take hardware addresses of others: " +
                 complaint_of("nft", done));
   }
@@ -401,16 +458,21 @@ std::string carrier::carry_out(const plan& wanted, const host& here) {
   complaints_.clear();
   if (wanted.filter.empty()) return {};
   if (!looked_) find_old();
+  make_all(wanted, here);
+  refused_.clear();
+  if (!complaints_.empty()) refused_ = find_lacks(true);
+  return complaints_;
+}
+
+void carrier::make_all(const plan& wanted, const host& here) {
   // First, so that no VM is ever without its walls.
   const bool had_walls = has_walls_;
   set_filter(wanted.filter);
   set_bridge_filter(wanted.bridge_filter);
-  if (!has_walls_) {
-    note("without its table of nftables this host makes no links and routes for VMs");
-    return complaints_;
-  }
+  if (!has_walls_)
+    return note("without its table of nftables this host makes no links and routes for VMs");
   if (!had_walls) forget_wrong_flows(wanted);
-  if (!make_links(wanted, here)) return complaints_;
+  if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;
   if (forwards_) forward_packets(wanted, here);
   // What cannot be read is made again, which changes nothing where it is right.
@@ -418,6 +480,7 @@ std::string carrier::carry_out(const plan& wanted, const host& here) {
   make_vlans(wanted, there);
   make_taps(wanted, there);
   remove_links(wanted);
+  if (forwards_) forward_at_links(there);
   if (tunnel_)
     if (const auto complaint = tunnel_->connect(wanted.far_ends); !complaint.empty())
       note(complaint);
@@ -425,7 +488,6 @@ std::string carrier::carry_out(const plan& wanted, const host& here) {
   const bool has_moved = published_ != wanted.published;
   published_ = wanted.published;
   if (had_walls && has_moved) forget_wrong_flows(wanted);
-  return complaints_;
 }
 
 // ---------------------------------------------------------------- what is there
@@ -448,32 +510,44 @@ bool carrier::is_router(bool ipv6) {
   });
 }
 
-std::set<part> carrier::find_missing(bool tables) {
+std::set<part> carrier::find_missing(bool ask_tools) {
   std::set<part> out;
-  if (tables && !filter_.empty() && !has_all_tables()) {
+  const bool has_harm = watch_.take_harm();
+  const bool has_doubt = watch_.take_doubt() || ask_tools;
+  if (!filter_.empty() && (has_harm || (has_doubt && !has_all_tables()))) {
     filter_.clear();
-    bridge_filter_.clear();
+    bridge_filter_ = unknown_table;  // a saved copy may have brought one back
     has_walls_ = false;
     out.insert(part::table);
   }
+  for (const auto& [name, what] : find_lacks(ask_tools))
+    if (!refused_.contains(name)) out.insert(what);
+  return out;
+}
+
+/// All but the tables, each by a name of its own.
+std::map<std::string, part> carrier::find_lacks(bool ask_tools) {
+  std::map<std::string, part> out;
   const auto there = read_kernel_state();
   if (!there) return out;
   for (const auto& name : links_) {
     const auto link = there->links.find(name);
     const bool is_right = link != there->links.end() &&
                           link->second.takes_localhost == from_localhost_.contains(name) &&
-                          (!name.starts_with(tap_prefix) || is_set(link->second, has_ipv6_));
+                          (!is_tap(name) || is_set(link->second, has_ipv6_));
     const bool is_marked =
         !is_right || link->second.index != marked_.first || link->second.alias == marked_.second;
     if (!is_marked) marked_ = {};
-    if (!is_right || !is_marked) out.insert(part::links);
+    if (!is_right || !is_marked) out["link " + name] = part::links;
+    if (is_right && forwards_ && is_routed(name) && !forwards_all(link->second, has_ipv6_))
+      out["forwarding at " + name] = part::forwarding;
   }
-  if (tables && tunnel_ && !tunnel_->is_whole()) out.insert(part::routes);
+  if (ask_tools && tunnel_ && !tunnel_->is_whole()) out["tunnel"] = part::routes;
   for (const auto& [name, s] : made_)
-    if (!there->has(s)) out.insert(name.starts_with("1 ") ? part::links : part::routes);
+    if (!there->has(s)) out[name] = name.starts_with("1 ") ? part::links : part::routes;
   for (const auto& f : all_forwarding)
     if (forwards_ && (!f.is_ipv6 || has_ipv6_) && kernel_has(f.setting) == "0")
-      out.insert(part::forwarding);
+      out[std::string{f.setting}] = part::forwarding;
   return out;
 }
 
@@ -482,12 +556,13 @@ void carrier::remove_all() {
   run_steps({}, {});
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
   links_.clear();
+  ownerless_.clear();
   // Programs that came later have found it on, and rely on it.
   const auto was_off = std::exchange(was_off_, {});
   if (!has_bridges_of_others())
     for (const auto setting : was_off) set_kernel(setting, "0");
-  for (const char* family : {"ip", "ip6", "bridge"})
-    (void)run_tool({nft_, "delete", "table", family, "blixard"});
+  for (const std::string family : {"ip", "ip6", "bridge"})
+    (void)change_tables("delete table " + family + " blixard\n");
   filter_.clear();
   bridge_filter_.clear();
   has_walls_ = false;

@@ -20,6 +20,7 @@
 #include "runtime/network/kernel_news.hpp"
 #include "runtime/network/kernel_state.hpp"
 #include "runtime/network/plan.hpp"
+#include "runtime/network/tools.hpp"
 #include "runtime/network/tunnel.hpp"
 
 namespace blixard::network {
@@ -41,9 +42,13 @@ class carrier {
   /// what the tools said, empty: nothing.
   [[nodiscard]] std::string carry_out(const plan& wanted, const host& here);
   /// What of all that was made is not there any more, or not as it was made: the next carry_out()
-  /// makes it again. `tables`: also what only the tools can say, which is that of nftables and the
-  /// other ends of the tunnel.
-  [[nodiscard]] std::set<part> find_missing(bool tables);
+  /// makes it again. What the tools have refused is not among it. `ask_tools`: also what only the
+  /// tools can say, which is whether there are tables and the other ends of the tunnel.
+  [[nodiscard]] std::set<part> find_missing(bool ask_tools);
+  /// Whenever tables of others have changed: news of them would fill the room for those of ours.
+  void hear_tables() { watch_.listen(); }
+  /// Gives an owner to links that have none, as soon as their VMs do not have them open.
+  void own_taps();
   /// Whether the host forwards packets whatever we do: it did so before, or its settings say so.
   [[nodiscard]] bool is_router(bool ipv6);
   /// What was changed on the host besides, for its log, once; empty: nothing.
@@ -52,11 +57,11 @@ class carrier {
   void remove_all();
 
  private:
-  /// Lines for the two programs.
+  /// Lines for `ip`, `ip -6` and `bridge`.
   struct batch {
-    std::string ip, bridge;
+    std::string ip, ip6, bridge;
     void add(const step& s, const std::string& line) {
-      if (!line.empty()) (s.bridge ? bridge : ip) += line + "\n";
+      if (!line.empty()) (s.bridge ? bridge : s.by_ipv6 ? ip6 : ip) += line + "\n";
     }
   };
 
@@ -64,16 +69,20 @@ class carrier {
 
   void find_old();
   [[nodiscard]] bool has_all_tables() const;
+  [[nodiscard]] std::map<std::string, part> find_lacks(bool ask_tools);
+  void make_all(const plan& wanted, const host& here);
   bool make_links(const plan& wanted, const host& here);
   bool make_overlay(const host& here);
   void mark(const host& here);
   void forward_packets(const plan& wanted, const host& here);
+  void forward_at_links(const kernel_state& there);
   void make_vlans(const plan& wanted, const kernel_state& there);
   void make_taps(const plan& wanted, const kernel_state& there);
   void remove_links(const plan& wanted);
   bool make_tap(const std::string& tap, bool has_ipv6);
   void run_steps(const plan& wanted, const kernel_state& there);
   [[nodiscard]] std::string run(const batch& b) const;
+  outcome change_tables(const std::string& commands);
   void set_filter(const std::string& text);
   void set_bridge_filter(const std::string& text);
   void forget_wrong_flows(const plan& wanted);
@@ -83,11 +92,14 @@ class carrier {
   unique_fd taken_;
   std::string ip_, bridge_, nft_;
   std::optional<tunnel> tunnel_;
+  table_watch watch_;
   bool looked_ = false;                       // for what a former life has left
   std::pair<unsigned, std::string> overlay_;  // which link, and from which address on it is right
   std::pair<unsigned, std::string> marked_;   // which link, and how
   std::map<std::string, step> made_;
   std::set<std::string> links_;               // of ours
+  std::set<std::string> ownerless_;           // taps among them
+  std::map<std::string, part> refused_;       // what the last carry_out() could not make
   std::set<std::string> from_localhost_;      // as of plan
   std::set<std::string_view> was_off_;        // kernel settings that we have switched on
   bool forwards_ = false, has_ipv6_ = false;  // as of plan

@@ -8,6 +8,7 @@
 #include <sstream>
 
 #include "runtime/base/ipv4.hpp"
+#include "runtime/network/kernel_settings.hpp"
 #include "runtime/network/links.hpp"
 #include "runtime/network/tools.hpp"
 #include "runtime/state/networks.hpp"
@@ -76,7 +77,7 @@ std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) 
   if (sockets.empty()) return out;
   // On some the node itself answers its guests, at their links alone.
   const auto is_of_links = [](const host_port& p) {
-    return p.number == 53 || (p.udp && (p.number == 67 || p.number == 547));
+    return p.number == 53 || (p.udp && p.number == 67);
   };
   std::map<host_port, std::string> owners;
   std::set<std::string> ours;
@@ -132,7 +133,7 @@ std::optional<foreign_route> read_route(const std::string& line) {
     if (before == "via") out.by_way_of = parse_ipv4(word);
     if (before == "via") out.line += " via " + word;
     if (before != "dev") continue;
-    if (word == overlay || word == tunnel_link || word.starts_with(tap_prefix)) return std::nullopt;
+    if (is_our_link(word)) return std::nullopt;
     out.line += " dev " + word;
   }
   return out;
@@ -149,6 +150,36 @@ bool is_in_the_way(const foreign_route& r, const ipv4_range& subnet) {
 
 std::string routes_of_host() {
   return run_tool({find_tool("ip"), "-4", "-o", "route", "show", "table", "all"}).output;
+}
+
+std::set<std::string> links_to_outside(std::string_view routes) {
+  std::set<std::string> out;
+  std::istringstream lines{std::string{routes}};
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with("default ") || line.find(" table ") != std::string::npos) continue;
+    std::istringstream words{line};
+    for (std::string word, before; words >> word; before = word)
+      if (before == "dev") out.insert(word);
+  }
+  return out;
+}
+
+std::vector<std::string> settings_in_the_way(std::string_view routes) {
+  std::vector<std::string> out;
+  for (const auto& link : links_to_outside(routes)) {
+    // In this order: the setting for all links goes to 0 first, and is mended.
+    if (kernel_has("ipv4/conf/" + link + "/forwarding") != "0" ||
+        kernel_has("ipv4/ip_forward") != "1")
+      continue;
+    out.push_back("this host does not forward packets from " + link +
+                  ", so VMs get no answers from the outside: `sysctl net/ipv4/conf/" + link +
+                  "/forwarding=1` changes that");
+  }
+  if (kernel_has("ipv4/conf/all/arp_ignore") == "8")
+    out.emplace_back(
+        "this host answers no ARP requests, so VMs do not find their gateway: "
+        "`sysctl net.ipv4.conf.all.arp_ignore=2` changes that");
+  return out;
 }
 
 std::map<std::string, std::string> networks_of_others(

@@ -24,6 +24,10 @@ namespace blixard::network {
 
 /// `ip route`, of all tables: they have the host's own addresses, too. Blocks.
 [[nodiscard]] std::string routes_of_host();
+/// Those with a default route. `routes`: as routes_of_host().
+[[nodiscard]] std::set<std::string> links_to_outside(std::string_view routes);
+/// Settings of the kernel that cut VMs off and are not ours to change, a sentence each.
+[[nodiscard]] std::vector<std::string> settings_in_the_way(std::string_view routes);
 
 /// Networks of which others have addresses on this host, by a route as narrow as the network or
 /// narrower, and a line about each: ours would take them away. Without the default network, where

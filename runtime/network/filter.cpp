@@ -12,7 +12,10 @@
 // There is one for IPv4 and, where the host has that, one for IPv6, by the same rules. It is
 // written whole each time, and what differs from the one before is what nft is told
 // (filter_change.hpp). An `accept` here ends nothing but this table's own look at a packet.
+#include <algorithm>
 #include <array>
+#include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -35,6 +38,28 @@ std::string list_of(const std::string& kind, const std::string& name, const std:
 std::string set_of(const std::string& name, const std::string& type,
                    const std::set<std::string>& elements) {
   return list_of("set", name, type, elements, [](const auto& one) { return one; });
+}
+
+std::string set_of_links(const std::string& name, const std::set<std::string>& links) {
+  return list_of("set", name, "ifname", links, [](const auto& one) { return "\"" + one + "\""; });
+}
+
+template <std::size_t N>
+std::string joined(const std::array<std::string_view, N>& all) {
+  std::string out;
+  for (const auto one : all) (out += out.empty() ? "" : ", ") += one;
+  return out;
+}
+
+/// Rules against what clouds have for their own machines. `only`: what each begins with.
+std::string no_clouds4(const host& here, const std::string& only = {}) {
+  const auto begin = "    " + only + "ip daddr ";
+  const auto& router = here.cloud_router;
+  return begin + "{ " + joined(cloud_services4) + " } drop\n" +
+         (router.empty() ? "" : begin + router + " tcp dport { 80, 8080 } drop\n");
+}
+std::string no_clouds6(const std::string& only = {}) {
+  return "    " + only + "ip6 daddr { " + joined(cloud_services6) + " } drop\n";
 }
 
 /// IPv4 or IPv6, as nft calls what belongs to it.
@@ -114,28 +139,33 @@ class table {
                    [](const auto& seat) { return seat.first + " : jump from_" + seat.second; });
   }
 
-  /// Pairs of links of the host.
+  /// Links of the host. With br_netfilter a frame that only crosses a bridge is forwarded, too,
+  /// from the bridge to itself. What the host is to route has the bridge's hardware address.
   [[nodiscard]] std::string apart() const {
     const auto& links = w_.is_6 ? here_.apart6 : here_.apart4;
-    std::set<std::string> pairs;
-    for (const auto& from : links)
-      for (const auto& to : links)
-        if (from != to) pairs.insert("\"" + from + "\" . \"" + to + "\"");
-    return set_of("apart", "ifname . ifname", pairs);
-  }
-
-  template <std::size_t N>
-  static std::string joined(const std::array<std::string_view, N>& all) {
-    std::string out;
-    for (const auto one : all) (out += out.empty() ? "" : ", ") += one;
-    return out;
+    std::set<std::string> crossed, routed;
+    for (const auto& [bridge, mac] : here_.bridge_macs) {
+      if (!links.contains(bridge)) continue;
+      const auto pair = "\"" + bridge + "\" . \"" + bridge + "\"";
+      crossed.insert(pair);
+      routed.insert(pair + " . " + mac);
+    }
+    return set_of_links("apart", links) + set_of("crossed", "ifname . ifname", crossed) +
+           set_of("routed", "ifname . ifname . ether_addr", routed);
   }
 
   /// What each VM has of what all share: questions that its node hears, and connections that the
   /// host remembers. One of them does not take the room of the others.
   [[nodiscard]] std::string shares() const {
     if (!here_.counts_guests) return {};
-    return "  set asking { type ifname; size 65535; flags dynamic,timeout; timeout 1m; }\n"
+    std::set<std::string> all;
+    std::string sharing;
+    for (const auto& [many, links] : w_.sharing) {
+      sharing += set_of_links("sharing" + std::to_string(many), links);
+      all.insert(links.begin(), links.end());
+    }
+    return sharing + set_of_links("sharing", all) +
+           "  set asking { type ifname; size 65535; flags dynamic,timeout; timeout 1m; }\n"
            "  set busy { type " +
            f_.address + "; size 65535; flags dynamic; }\n  counter crowded { packets 0 bytes 0 }\n";
   }
@@ -144,11 +174,19 @@ class table {
     return "    " + questions +
            " update @asking { iifname limit rate over 1000/second burst 200 packets } drop\n";
   }
+  /// The kernel counts by address, so a VM's share is divided among its links and both families.
   [[nodiscard]] std::string bound(const std::string& link, const std::string& address) const {
     if (!here_.counts_guests) return {};
-    return "    " + link + " \"bxt*\" ct state new add @busy { " + f_.in("IP " + address) +
-           " ct count over " + std::to_string(here_.connections_max) + " } counter name crowded " +
-           refuse() + "\n";
+    const auto rule = [&](const std::string& which, int links) {
+      const auto parts = static_cast<std::uint32_t>(here_.has_ipv6 ? 2 * links : links);
+      return "    " + link + which + " ct state new add @busy { " + f_.in("IP " + address) +
+             " ct count over " + std::to_string(std::max(here_.connections_max / parts, 1U)) +
+             " } counter name crowded " + refuse() + "\n";
+    };
+    auto out = rule(" \"bxt*\" " + link + " != @sharing", 1);
+    for (const auto& [many, links] : w_.sharing)
+      out += rule(" @sharing" + std::to_string(many), many);
+    return out;
   }
 
   /// What a guest may send, and from where.
@@ -157,7 +195,10 @@ class table {
 )" + shares() +
            R"(  chain guests { type filter hook prerouting priority raw; policy accept;
     iifname @between fib saddr . iif oif missing drop
-)" + f_.in("    iifname != \"bx*\" iifname != \"lo\" IP saddr @inside IP daddr @inside drop\n") +
+)" +
+           f_.in(
+               "    iifname != \"bxt*\" iifname != @between iifname != \"lo\" IP saddr @inside IP "
+               "daddr @inside drop\n") +
            (f_.is_6() ? guests6() : guests4()) +
            f_.in(R"(    udp dport 4789 IP daddr != @inside drop
     udp dport 4789 IP daddr @nodes drop
@@ -166,15 +207,13 @@ class table {
 )");
   }
   [[nodiscard]] std::string guests4() const {
-    const auto& router = here_.cloud_router;
-    return R"(    iifname "bx*" ip daddr 127.0.0.0/8 drop
+    return R"(    iifname @between ip daddr 127.0.0.0/8 drop
     iifname != "bxt*" return
+    ip daddr 127.0.0.0/8 drop
 )" + few("meta l4proto { tcp, udp } th dport { 53, 67 } fib daddr type { local, broadcast }") +
            R"(    ip saddr 0.0.0.0 udp dport 67 accept
     iifname . ip saddr != @seats drop
-    ip daddr { )" +
-           joined(cloud_services4) + " } drop\n" +
-           (router.empty() ? "" : "    ip daddr " + router + " tcp dport { 80, 8080 } drop\n");
+)" + no_clouds4(here_);
   }
   [[nodiscard]] std::string guests6() const {
     return "    iifname != \"bxt*\" return\n" + few("icmpv6 type nd-router-solicit") +
@@ -182,8 +221,7 @@ class table {
            R"(    ip6 saddr { ::, fe80::/10 } icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept
     ip6 saddr fe80::/10 udp dport 547 accept
     iifname . ip6 saddr != @seats drop
-    ip6 daddr { )" +
-           joined(cloud_services6) + " } drop\n";
+)" + no_clouds6();
   }
 
   /// To the host, and through it.
@@ -201,7 +239,8 @@ class table {
 )") + shut +
            bound("iifname", "saddr") + f_.in(R"(  }
   chain through { type filter hook forward priority filter; policy accept;
-    iifname . oifname @apart drop
+    iifname @apart oifname @apart iifname . oifname != @crossed drop
+    iifname . oifname . ether daddr @routed drop
     iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
 )") + by_uplink +
            bound("iifname", "saddr") + bound("oifname", "daddr") +
@@ -239,7 +278,9 @@ class table {
            // What goes to ::1 never leaves the host.
            (f_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
            "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
-           (f_.is_6() ? "" : "    ip saddr 127.0.0.0/8 oifname \"bx*\" masquerade\n") +
+           (f_.is_6() ? ""
+                      : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
+                        "    ip saddr 127.0.0.0/8 oifname @between masquerade\n") +
            f_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
     ct status dnat oifname @between masquerade
     ct status dnat IP saddr @inside oifname "bxt*" masquerade
@@ -262,14 +303,21 @@ class table {
 
 }  // namespace
 
-std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps) {
+/// The host itself is not on its VLANs: Linux would answer there for all addresses that it has.
+std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
+                              const std::set<std::string>& on_vlans, const host& here) {
   const auto links = list_of("set", "links", "ifname . ether_addr", macs_of_taps,
                              [](const auto& l) { return "\"" + l.first + "\" . " + l.second; });
   return "table bridge blixard {}\ndelete table bridge blixard\ntable bridge blixard {\n" + links +
+         set_of_links("on_vlans", on_vlans) +
          R"(  chain guests { type filter hook prerouting priority -200; policy accept;
     iifname != "bxt*" return
     iifname . ether saddr != @links drop
     iifname . arp saddr ether != @links drop
+)" + no_clouds4(here, "meta protocol ip ") +
+         no_clouds6("meta protocol ip6 ") + R"(  }
+  chain here { type filter hook input priority -200; policy accept;
+    iifname @on_vlans drop
   }
 }
 )";

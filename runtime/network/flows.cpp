@@ -5,9 +5,11 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <linux/netlink.h>
 
+#include <charconv>
 #include <vector>
 
 #include "runtime/network/netlink.hpp"
+#include "runtime/network/tools.hpp"
 
 namespace blixard::network {
 namespace {
@@ -68,6 +70,21 @@ std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong) {
   for (const auto& one : wrong)
     if (kernel.command(kind(IPCTNL_MSG_CT_DELETE), one) == 0) ++forgotten;
   return forgotten;
+}
+
+std::uint64_t refused_flows() {
+  constexpr std::string_view begin = "packets ";
+  std::uint64_t all = 0;
+  for (const char* family : {"ip", "ip6"}) {
+    const auto said =
+        run_tool({find_tool("nft"), "list", "counter", family, "blixard", "crowded"}).output;
+    const auto at = said.find(begin);
+    std::uint64_t refused = 0;
+    if (at != std::string::npos)
+      std::from_chars(said.data() + at + begin.size(), said.data() + said.size(), refused);
+    all += refused;
+  }
+  return all;
 }
 
 }  // namespace blixard::network

@@ -29,4 +29,8 @@ struct flow {
 /// how many they were.
 std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong);
 
+/// How many were refused there because a VM had its share, by IPv4 and IPv6, since the tables were
+/// last written whole.
+[[nodiscard]] std::uint64_t refused_flows();
+
 }  // namespace blixard::network

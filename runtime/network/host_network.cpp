@@ -12,6 +12,7 @@
 #include "runtime/network/clouds.hpp"
 #include "runtime/network/conflicts.hpp"
 #include "runtime/network/firewalls.hpp"
+#include "runtime/network/flows.hpp"
 #include "runtime/network/kernel_settings.hpp"
 #include "runtime/network/plan.hpp"
 #include "runtime/network/port_probe.hpp"
@@ -170,10 +171,11 @@ void host_network::attend_to(occasion&& o) {
   // Now and then also what the kernel should have told of.
   const bool is_turn = o.is_time && (!news_->hears_all() || ++looks_ % looks_without_news == 0);
   const bool has_news = o.told.of_table || o.told.of_rest;
-  const auto missing =
-      o.is_time || has_news ? carrier_.find_missing(o.told.of_table || is_turn) : std::set<part>{};
-  // What the tools have refused is missing, too, and nobody has taken it away.
-  const bool was_right = last_complaint_.empty();
+  if (o.told.of_others) carrier_.hear_tables();
+  auto missing = o.is_time || has_news ? carrier_.find_missing(is_turn) : std::set<part>{};
+  if (o.is_time || o.told.of_rest) carrier_.own_taps();
+  // What the tools have refused is tried again at each look.
+  const bool tries_again = o.is_time && !last_complaint_.empty();
   // Before anything is thought about: until then VMs have no walls.
   const bool has_no_walls = missing.contains(part::table);
   if (has_no_walls) carry_out();
@@ -184,11 +186,12 @@ void host_network::attend_to(occasion&& o) {
   if (o.told.of_rest)
     next_rest_ = begin + std::clamp<steady::duration>(10 * (steady::now() - begin), between_news,
                                                       between_news_at_most);
-  if (changed || (o.is_time && !was_right))
+  if (changed || tries_again)
     work();
-  else if (!missing.empty() && !has_no_walls && was_right)
+  else if (!missing.empty() && !has_no_walls)
     carry_out();
-  tell_of_missing(was_right ? missing : std::set<part>{}, o.told);
+  if (o.told.is_guess) missing.erase(part::table);  // nobody is blamed for that
+  tell_of_missing(missing, o.told);
   look_at_firewalls(o, is_turn);
 }
 
@@ -237,6 +240,8 @@ bool host_network::look_around(bool at_ports, bool at_routes) {
     absent.insert(network);
     found.push_back(why);
   }
+  if (plan_.forwards)
+    for (auto& line : settings_in_the_way(routes_)) found.push_back(std::move(line));
   const auto bridges = wanted_bridges(picture_, here_.self);
   auto there = bridge_mtus(bridges);
   for (const auto& name : bridges)
@@ -262,26 +267,25 @@ void host_network::look_at_host() {
   std::from_chars(room.data(), room.data() + room.size(), most);
   if (most != 0) here_.connections_max = std::max(most / guests_that_fill, 256U);
   if (space_) return;  // there is nothing else
-  const auto there = read_kernel_state();
-  const auto networks = there ? networks_of_host(*there) : std::set<std::string>{};
-  if (there) here_.apart4 = carrier_.is_router(false) ? std::set<std::string>{} : networks;
-  if (there) here_.apart6 = carrier_.is_router(true) ? std::set<std::string>{} : networks;
   here_.cloud_router = cloud_router(routes_);
+  const auto there = read_kernel_state();
+  if (!there) return;
+  const auto networks = networks_of_host(*there, links_to_outside(routes_));
+  here_.apart4 = carrier_.is_router(false) ? std::set<std::string>{} : networks;
+  here_.apart6 = carrier_.is_router(true) ? std::set<std::string>{} : networks;
+  here_.bridge_macs.clear();
+  for (const auto& name : networks)
+    if (const auto& l = there->links.at(name); l.kind == "bridge") here_.bridge_macs[name] = l.mac;
 }
 
 /// A VM that has as many connections as it may gets no new ones, and nobody there would know why.
 std::vector<std::string> host_network::crowded() {
-  constexpr std::string_view begin = "packets ";
-  const auto said =
-      run_tool({find_tool("nft"), "list", "counter", "ip", "blixard", "crowded"}).output;
-  const auto at = said.find(begin);
-  std::uint64_t refused_now = 0;
-  if (at != std::string::npos)
-    std::from_chars(said.data() + at + begin.size(), said.data() + said.size(), refused_now);
+  const auto refused_now = refused_flows();
   if (refused_now <= std::exchange(refused_, refused_now)) return {};
-  return {"a VM here has " + std::to_string(here_.connections_max) +
-          " connections, a share of all that this host remembers, and gets no new ones: "
-          "`sysctl net.netfilter.nf_conntrack_max` says how many that are"};
+  return {"a VM here has too many connections and gets no new ones: a VM may have " +
+          std::to_string(here_.connections_max) +
+          ", in equal parts for its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
+          "allow more"};
 }
 
 /// Nothing follows from them but a word.

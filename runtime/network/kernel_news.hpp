@@ -3,8 +3,11 @@
 // to look, not what is there: much of it is about our own work.
 #pragma once
 
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "runtime/network/netlink.hpp"
 
@@ -14,7 +17,8 @@ namespace blixard::network {
 enum class part { table, links, routes, forwarding };
 
 struct news {
-  bool of_table = false;   // something of our own has gone from nftables, or may have
+  bool of_table = false;   // our own in nftables has changed, by whoever, or may have
+  bool is_guess = false;   // of_table only because some news were lost
   bool of_others = false;  // tables of others have changed: firewalls
   bool of_rest = false;    // links, addresses, routes, settings, of whoever
   /// Who has taken something of ours away, as far as that can be known.
@@ -40,6 +44,37 @@ class kernel_news {
   bool hears_all_ = true;
 };
 
+/// Tells what others do to our tables of nftables from what we do ourselves. The kernel has told of
+/// a change before its `nft` ends, and a run of `nft` is one change. So they are counted, and no
+/// pid is needed: the kernel gives those of another pid namespace.
+class table_watch {
+ public:
+  /// Of the calling thread's network namespace.
+  table_watch();
+
+  /// Takes what has come since. Often enough, or the kernel drops some.
+  void listen();
+  /// Around each run of `nft` that changes our tables.
+  void begin_own() { listen(); }
+  void end_own(bool has_worked);
+
+  /// Whether others have changed them since the last call, or may have.
+  [[nodiscard]] bool take_harm();
+  /// Whether a change of our own was too large to be heard, and may hide one of others.
+  [[nodiscard]] bool take_doubt() { return std::exchange(has_doubt_, false); }
+
+ private:
+  /// Changes of our tables. Nothing: news were lost.
+  [[nodiscard]] std::optional<unsigned> count();
+
+  netlink tables_;
+  bool has_harm_ = false, has_doubt_ = false;
+};
+
+/// Who has sent a command by that netlink port, as name_of_process(). It is the pid of who has
+/// opened the socket, and systemd opens that of systemd-networkd. `networkd`: there if that runs.
+[[nodiscard]] std::string name_of_sender(std::uint32_t port,
+                                         const char* networkd = "/run/systemd/netif");
 /// A process, for a person: the service that it is a part of, or its program. Empty: it has gone.
 /// `known`: its program, where that is known already.
 [[nodiscard]] std::string name_of_process(std::uint32_t pid, std::string known = {});

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 // Behind the one above, which they make room for.
+#include <linux/fib_rules.h>
 #include <linux/if_addr.h>
 #include <linux/if_link.h>
 #include <linux/if_tun.h>
@@ -57,6 +58,10 @@ class reader {
       theirs.ndm_family = family;
       is_whole =
           is_whole && list(RTM_GETROUTE, ours, routes) && list(RTM_GETNEIGH, theirs, neighbours);
+      fib_rule_hdr rules{};
+      rules.family = family;
+      (family == AF_INET ? out_.has_rules4 : out_.has_rules6) =
+          list(RTM_GETRULE, rules, [this](const auto& m) { add_rule(m); });
     }
     return is_whole && list_forwarding(neighbours) ? std::optional(std::move(out_)) : std::nullopt;
   }
@@ -95,6 +100,9 @@ class reader {
          .mac = hex_of(all.find(IFLA_ADDRESS), ":"),
          .alias = all.text(IFLA_IFALIAS),
          .answers_for_others = setting(four, IPV4_DEVCONF_PROXY_ARP - 1) != 0,
+         .arp_ignore = setting(four, IPV4_DEVCONF_ARP_IGNORE - 1),
+         .forwards4 = setting(four, IPV4_DEVCONF_FORWARDING - 1) != 0,
+         .forwards6 = setting(six, DEVCONF_FORWARDING) != 0,
          .takes_localhost = setting(four, IPV4_DEVCONF_ROUTE_LOCALNET - 1) != 0,
          .has_ipv6 = !six.empty() && setting(six, DEVCONF_DISABLE_IPV6) == 0,
          .hears_routers = setting(six, DEVCONF_ACCEPT_RA) != 0};
@@ -132,6 +140,16 @@ class reader {
       line += " metric " + std::to_string(metric);
     if (const auto own = all.find(RTA_PREFSRC); !own.empty()) line += " src " + address_text(own);
     out_.lines.insert(line + " proto " + std::to_string(route_protocol));
+  }
+
+  void add_rule(const kernel_message& m) {
+    const auto head = read_as<fib_rule_hdr>(m.body);
+    const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
+    if (all.number<std::uint8_t>(FRA_PROTOCOL) != route_protocol || head.table != RT_TABLE_MAIN ||
+        all.number<std::uint32_t>(FRA_PRIORITY) != rule_priority || all.find(FRA_DST).empty())
+      return;
+    out_.lines.insert(
+        rule_for(address_text(all.find(FRA_DST)) + "/" + std::to_string(head.dst_len)).make);
   }
 
   void add_neighbour(const kernel_message& m) {
@@ -182,6 +200,7 @@ bool is_so(const kernel_state& all, const std::string& line) {
 bool kernel_state::has(const step& s) const {
   constexpr std::string_view flush = "address flush";
   if (s.make.starts_with("link set ")) return is_so(*this, s.make);
+  if (s.make.starts_with("rule ") && !(s.by_ipv6 ? has_rules6 : has_rules4)) return true;
   if (!s.make.starts_with(flush)) return lines.contains(s.make);
   const auto link = s.make.substr(flush.size());  // " dev NAME"
   return std::ranges::none_of(lines, [&](const std::string& line) {
@@ -190,7 +209,8 @@ bool kernel_state::has(const step& s) const {
   });
 }
 
-std::set<std::string> networks_of_host(const kernel_state& all) {
+std::set<std::string> networks_of_host(const kernel_state& all,
+                                       const std::set<std::string>& to_outside) {
   constexpr std::array<std::string_view, 4> ends_here{"veth", "dummy", "ifb", "vrf"};
   const auto leads_out = [&](const link_state& l) {
     return l.kind != "bridge" && std::ranges::find(ends_here, l.kind) == ends_here.end();
@@ -201,11 +221,13 @@ std::set<std::string> networks_of_host(const kernel_state& all) {
       return l.second.master == bridge.index && l.second.kind != "tun" && leads_out(l.second);
     });
   };
+  std::set<unsigned> bridges;
+  for (const auto& [name, l] : all.links)
+    if (l.kind == "bridge") bridges.insert(l.index);
   std::set<std::string> out;
   for (const auto& [name, l] : all.links) {
-    const bool is_ours = name.starts_with("bx");
-    if (name == "lo" || is_ours || l.master != 0) continue;
-    if (l.kind == "bridge" ? has_way_out(l) : leads_out(l)) out.insert(name);
+    if (name == "lo" || is_our_link(name) || bridges.contains(l.master)) continue;
+    if (l.kind != "bridge" || to_outside.contains(name) || has_way_out(l)) out.insert(name);
   }
   return out;
 }

@@ -64,6 +64,8 @@ struct host {
   /// Links of this host between which it forwards nothing, since it did not before there were VMs.
   /// By IPv4, and by IPv6.
   std::set<std::string> apart4, apart6;
+  /// The hardware addresses of the bridges among them: frames for others only cross a bridge.
+  std::map<std::string, std::string> bridge_macs;
   /// The kernel can count what each VM asks, and how many connections it has: so many at most.
   bool counts_guests = true;
   std::uint32_t connections_max = 65'536;
@@ -112,7 +114,20 @@ struct vlan {
     return hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
   }
 };
-/// By which routes of ours are known among others of the host.
+/// Whether it is that prefix and eight hexadecimal digits.
+[[nodiscard]] inline bool is_link_of_kind(std::string_view link, std::string_view prefix) {
+  return link.starts_with(prefix) && link.size() == prefix.size() + 8 &&
+         link.find_first_not_of("0123456789abcdef", prefix.size()) == std::string_view::npos;
+}
+[[nodiscard]] inline bool is_tap(std::string_view link) {
+  return is_link_of_kind(link, tap_prefix);
+}
+/// Links of others may begin as ours do.
+[[nodiscard]] inline bool is_our_link(std::string_view link) {
+  return link == overlay || link == tunnel_link || is_tap(link) || is_link_of_kind(link, "bxb") ||
+         is_link_of_kind(link, "bxl");
+}
+/// By which routes and routing rules of ours are known among others of the host.
 inline constexpr int route_protocol = 77;
 
 }  // namespace blixard::network

@@ -84,7 +84,7 @@ class planner {
       if (!n->subnet().empty() && is_here(n->name())) add_end(n->subnet());
     all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
     out_.forwards = out_.forwards || !out_.taps.empty();
-    if (!on_bridges_.empty()) out_.bridge_filter = bridge_filter_for(on_bridges_);
+    if (!on_bridges_.empty()) out_.bridge_filter = bridge_filter_for(on_bridges_, on_vlans_, here_);
     return std::move(out_);
   }
 
@@ -110,6 +110,7 @@ class planner {
     const auto what =
         "unreachable " + subnet + last_metric + " proto " + std::to_string(route_protocol);
     add("5 " + subnet, {.make = "route replace " + what, .remove = "route del " + what});
+    add("6 " + subnet, rule_for(subnet));
   }
 
   /// The address by which other hosts reach it; nothing where its VMs have no addresses.
@@ -230,7 +231,10 @@ class planner {
     if (known == here_.bridges.end())
       return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
     const auto mtu = " mtu " + std::to_string(known->second);
-    if (lan.number != 0) add_vlan(lan, mtu);
+    if (lan.number != 0) {
+      add_vlan(lan, mtu);
+      on_vlans_.insert({tap, lan.link()});
+    }
     const auto master = lan.number == 0 ? lan.behind : lan.bridge();
     add("1 " + tap,
         {.make = set + mtu + " master " + master + " up", .link = tap, .master = master});
@@ -268,12 +272,21 @@ class planner {
   std::map<node_id, ipv4> nodes_;
   std::map<node_id, peer> peers_;                  // whose VMs can be reached
   std::map<std::string, std::string> on_bridges_;  // hardware addresses of VMs, by their links
+  std::set<std::string> on_vlans_;                 // ports of our own bridges
   std::string own_, own6_;                         // own6_: empty where there is no IPv6
   std::string range6_;                             // of the cluster
   plan out_;
 };
 
 }  // namespace
+
+step rule_for(const std::string& subnet) {
+  const auto what = " pref " + std::to_string(rule_priority) + " to " + subnet +
+                    " lookup main protocol " + std::to_string(route_protocol);
+  return {.make = "rule add" + what,
+          .remove = "rule del" + what,
+          .by_ipv6 = subnet.find(':') != std::string::npos};
+}
 
 plan plan_for(const picture& all, const host& here) {
   if (!all.nodes || all.networks.empty()) return {};

@@ -28,9 +28,16 @@ struct step {
   std::string link;    // without which there is no such thing
   std::string master;  // the bridge that puts the link on; it may come off without a word
   bool bridge = false;
+  bool by_ipv6 = false;  // `ip` has to be told so
 
   friend bool operator==(const step&, const step&) = default;
 };
+
+/// Before those of VPNs, which have wide routes in tables of their own: strongSwan's rule has 220,
+/// Tailscale's 5270.
+inline constexpr std::uint32_t rule_priority = 77;
+/// The routing rule by which that subnet is looked up where our routes are.
+[[nodiscard]] step rule_for(const std::string& subnet);
 
 struct plan {
   std::set<std::string> taps;
@@ -41,7 +48,7 @@ struct plan {
   bool has_overlay = false;                 // some nodes are reached by it
   bool whole_checksums = false;             // some of them need these (pb::Node.relayed)
   std::map<std::string, far_end> far_ends;  // of the tunnel, by their keys
-  /// In this order: links, addresses, neighbours, routes.
+  /// In this order: links, addresses, neighbours, routes, rules.
   std::map<std::string, step> steps;
   std::map<std::string, std::string> published;  // ports, and where the VM behind each is
   std::vector<walls> sides;                      // by IPv4, and by IPv6 where there is that
@@ -55,8 +62,11 @@ struct plan {
 /// Takes as long as what differs.
 [[nodiscard]] bool is_same_for_networks(const picture& a, const picture& b);
 
-/// The tables (filter.cpp). On a bridge only hardware addresses are ours to give.
+/// The tables (filter.cpp). On a bridge only hardware addresses are ours to give. `on_vlans`: the
+/// ports of our own bridges.
 [[nodiscard]] std::string filter_for(const walls& w, const host& here);
-[[nodiscard]] std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps);
+[[nodiscard]] std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
+                                            const std::set<std::string>& on_vlans,
+                                            const host& here);
 
 }  // namespace blixard::network

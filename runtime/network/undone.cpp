@@ -11,7 +11,8 @@ std::string cure(part what, const std::string& by) {
   if (what == part::table)
     return "let its rules begin with `delete table` of its own ones instead of `flush ruleset`";
   if (is_by("systemd-networkd"))
-    return "`ManageForeignRoutes=no` below [Network] in /etc/systemd/networkd.conf ends that";
+    return "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` below [Network] in "
+           "/etc/systemd/networkd.conf end that";
   if (is_by("NetworkManager"))
     return "`unmanaged-devices=interface-name:bx*` below [keyfile] in "
            "/etc/NetworkManager/NetworkManager.conf ends that";

@@ -80,6 +80,7 @@ class wall_builder {
         const auto address = address_of(vm, nic);
         if (address.empty()) continue;
         out_.seats[address] = vm::tap_name(nic.mac());
+        if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(nic.mac()));
         out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
         std::erase_if(others, [&](const pb::Rule* rule) {
           return state::is_target(*rule, vm, nic) && about_us.insert(rule->name()).second;

@@ -34,12 +34,14 @@ struct way {
 /// Addresses are texts, as nft has them.
 struct walls {
   bool is_6 = false;
-  std::set<std::string> inside, natted;       // ranges of the networks that are on this host
-  std::set<std::string> gateways;             // which VMs ask for names
-  std::set<std::string> nodes;                // in the VMs' network
-  std::set<std::string> hosts;                // on the LAN of the hosts
-  std::set<door> members;                     // where the cluster itself listens
-  std::map<std::string, std::string> seats;   // of VMs here: their links, by address
+  std::set<std::string> inside, natted;      // ranges of the networks that are on this host
+  std::set<std::string> gateways;            // which VMs ask for names
+  std::set<std::string> nodes;               // in the VMs' network
+  std::set<std::string> hosts;               // on the LAN of the hosts
+  std::set<door> members;                    // where the cluster itself listens
+  std::map<std::string, std::string> seats;  // of VMs here: their links, by address
+  std::map<int, std::set<std::string>>
+      sharing;                                // of VMs here with several links: these, by how many
   std::map<std::string, std::string> groups;  // of the same: the set of who reaches them anyway
   std::map<std::string, std::set<std::string>> sets;  // of VMs everywhere
   std::vector<way> ways;                              // to VMs here

@@ -154,7 +154,7 @@ TEST_F(made_host, follows_the_state_and_repairs_what_others_break) {
   eventually("what left is gone", [] { return !has_route("10.77.0.2 dev"); });
   kept->leave();
   EXPECT_THAT(
-      tool("ip link; ip route show proto 77; nft list tables"),
+      tool("ip link; ip route show proto 77; ip rule; nft list tables"),
       ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard")), Not(HasSubstr("77"))));
 }
 
@@ -208,6 +208,7 @@ TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_ha
   EXPECT_FALSE(carrier::clear_away(node_id{2})) << "it is another node's";
   EXPECT_TRUE(carrier::clear_away(node_id{1}));
   EXPECT_FALSE(forwards());
+  EXPECT_THAT(tool("ip rule"), Not(HasSubstr("77")));
   EXPECT_THAT(tool("ip link; ip route show proto 77; nft list tables"),
               ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard"))));
 }
@@ -284,27 +285,109 @@ TEST_F(made_host, nobody_else_opens_the_link_of_a_vm) {
   EXPECT_EQ(opens("anybody"), 1);
 }
 
-TEST_F(made_host, only_its_vms_make_a_host_a_router) {
-  tool(
-      "ip link add name base type veth peer name other; echo 0 >/proc/sys/net/ipv4/ip_forward;"
-      " for i in 1 2; do ip link add link base name lan$i type macvlan; done;"
-      " ip link add docker0 type bridge");
-  const auto apart = [] { return tool("nft list set ip blixard apart"); };
+TEST_F(made_host, links_of_others_that_begin_as_ours_stay) {
+  tool("for name in bxlan bx10 bxb1 bxl0123456z; do ip link add $name type bridge; done");
   f.create("web", 1);
   tell();
-  eventually("they are apart",
-             [&] { return apart().find("\"lan1\" . \"lan2\"") != std::string::npos; });
-  eventually("and then it forwards",
-             [] { return tool("cat /proc/sys/net/ipv4/ip_forward") == "1\n"; });
-  EXPECT_THAT(apart(), Not(HasSubstr("docker0"))) << "somebody forwards for what is behind it";
-  EXPECT_THAT(apart(), Not(HasSubstr("base")));
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
   kept->leave();
-  kept.reset();
-  tool("echo 1 >/proc/sys/net/ipv4/ip_forward");
-  look_often();
+  EXPECT_EQ(tool("ip -o link | grep -o ' bx[0-9a-z]*' | tr -d '\\n'"),
+            " bxlan bx10 bxb1 bxl0123456z");
+}
+
+TEST_F(made_host, a_link_that_a_guard_has_made_first_does_not_make_the_host_a_router) {
+  tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
+  ASSERT_TRUE(vm::open_tap("bxt0a4d0002"));
+  f.create("web", 1);
   tell();
-  eventually("there is a table", [&] { return apart().find("set apart") != std::string::npos; });
-  EXPECT_THAT(apart(), Not(HasSubstr("lan1"))) << "it was a router before";
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  EXPECT_THAT(tool("ip link show bx0"), HasSubstr("ip_forward was 0"));
+}
+
+TEST_F(made_host, a_link_without_an_owner_gets_one_when_its_vm_has_stopped) {
+  tool("ip tuntap add dev bxt0a4d0002 mode tap vnet_hdr");
+  unique_fd qemu{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
+  ifreq request{};
+  std::strncpy(request.ifr_name, "bxt0a4d0002", IFNAMSIZ - 1);
+  request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
+  ASSERT_EQ(::ioctl(qemu.get(), TUNSETIFF, &request), 0);
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  const auto has_owner = [] {
+    return tool("ip -d link show bxt0a4d0002").find(" user ") != std::string::npos;
+  };
+  EXPECT_FALSE(has_owner());
+  qemu.reset();
+  eventually("it has an owner", has_owner);
+}
+
+TEST_F(made_host, a_setting_of_others_that_cuts_vms_off_is_named) {
+  tool(
+      "ip link add up0 type veth peer name other; ip link set up0 up; ip link set other up;"
+      " ip route add default dev up0; echo 1 >/proc/sys/net/ipv4/ip_forward");
+  EXPECT_THAT(settings_in_the_way(routes_of_host()), ::testing::IsEmpty());
+  tool("cd /proc/sys/net/ipv4/conf; echo 0 >up0/forwarding; echo 8 >all/arp_ignore");
+  EXPECT_THAT(settings_in_the_way(routes_of_host()),
+              ::testing::ElementsAre(HasSubstr("`sysctl net/ipv4/conf/up0/forwarding=1`"),
+                                     HasSubstr("arp_ignore")));
+}
+
+TEST_F(made_host, what_the_tools_refuse_hides_nothing_else_that_is_missing) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}};
+  auto wanted = plan_for(all(), here);
+  wanted.steps["1 none"] = {.make = "link set dev none up"};
+  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("none"));
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  tool("ip route flush proto 77");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::routes));
+}
+
+TEST_F(made_host, any_change_of_our_tables_by_others_is_harm_and_none_of_our_own) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .has_ipv6 = true};
+  const auto wanted = plan_for(all(), here);
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  const auto whole = tool("nft -s list ruleset");
+  for (const char* harm :
+       {"{ echo flush ruleset; nft list ruleset; } | nft -f -", "nft flush set ip blixard seats",
+        "nft 'add table ip blixard { flags dormant; }'",
+        "nft insert rule ip6 blixard through accept",
+        "nft add element ip blixard nodes { 192.0.2.1 }", "nft add table bridge blixard"}) {
+    EXPECT_EQ(tool(harm), "");
+    EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table)) << harm;
+    EXPECT_EQ(ours->carry_out(wanted, here), "");
+    EXPECT_EQ(tool("nft -s list ruleset"), whole) << harm;
+    EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty()) << harm;
+  }
+  tool("nft add table ip other");
+  f.create("db", 1);
+  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
+  tool("nft insert rule ip blixard to_guest accept");
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table))
+      << "a change of our own behind it does not hide it";
+}
+
+TEST_F(made_host, lost_news_are_harm_unless_a_change_of_our_own_has_filled_their_room) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const auto large_set = [](const std::string& table) {
+    std::string out = "table ip " + table + " { set large { type mark; elements = { 0";
+    for (int i = 1; i < 150'000; ++i) out += ", " + std::to_string(i);
+    return out + " }; }; }\n";
+  };
+  const host here{.self = node_id{1}};
+  auto wanted = plan_for(all(), here);
+  wanted.filter += large_set("blixard");
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
+  EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, large_set("other")).output, "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table));
 }
 
 TEST_F(made_host, a_bridge_that_is_made_anew_has_its_vms_again) {
@@ -375,6 +458,8 @@ TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
       {"ip route flush proto 77", part::routes},
       {"ip -6 route flush proto 77", part::routes},
       {"ip route del unreachable 10.77.0.0/16", part::routes},
+      {"ip rule del pref 77", part::routes},
+      {"ip -6 rule del pref 77", part::routes},
       {"ip addr flush dev bxt0a4d0002", part::routes},
       {"ip addr flush dev bx0", part::routes},
       {"ip neigh flush nud permanent dev bx0", part::routes},
@@ -387,6 +472,11 @@ TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
       {"ip link del bx0", part::links},
       {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/proxy_arp", part::links},
       {"echo 1 >/proc/sys/net/ipv6/conf/bxt0a4d0002/disable_ipv6", part::links},
+      {"echo 8 >/proc/sys/net/ipv4/conf/bxt0a4d0002/arp_ignore", part::links},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv6/conf/bxt0a4d0002/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bx0/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/default/forwarding; ip link del bxt0a4d0002", part::links},
       {"echo 0 >/proc/sys/net/ipv4/ip_forward", part::forwarding},
       {"echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", part::forwarding}};
   for (const auto& [harm, what] : harms) {

@@ -296,6 +296,7 @@ TEST_F(hosts, one_vm_does_not_fill_the_table_of_connections) {
   EXPECT_EQ(heard_of(web), static_cast<long>(most));
   EXPECT_THAT(host.where.tool("nft list counter ip blixard crowded"), HasSubstr("packets 15 "));
   EXPECT_EQ(heard_of(db), static_cast<long>(most)) << "another VM has a share of its own";
+  EXPECT_EQ(host.where.in(refused_flows), 30U);
 }
 
 TEST_F(hosts, vms_on_a_vlan_of_the_lan_reach_what_is_on_it_and_nothing_else) {

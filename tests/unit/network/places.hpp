@@ -66,14 +66,17 @@ void eventually(const std::string& what, Holds holds) {
   }
 }
 
-/// UDP with an address of the sender's choice.
+/// UDP with an address of the sender's choice, of IPv4 or IPv6. `shares`: others may have the port.
 class mouth {
  public:
-  explicit mouth(const place& where, const std::string& address = "0.0.0.0",
-                 std::uint16_t port = 0) {
-    where.in(
-        [&] { fd_ = unique_fd{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)}; });
+  explicit mouth(const place& where, const std::string& address = "0.0.0.0", std::uint16_t port = 0,
+                 bool shares = false) {
     const auto own = to(address, port);
+    where.in([&] {
+      fd_ = unique_fd{::socket(own.ss_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+    });
+    const int is_on = shares ? 1 : 0;
+    ::setsockopt(fd_.get(), SOL_SOCKET, SO_REUSEADDR, &is_on, sizeof is_on);
     EXPECT_EQ(::bind(fd_.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own), 0) << address;
   }
   void say(const std::string& text, const std::string& address, std::uint16_t port) const {
@@ -101,11 +104,15 @@ class mouth {
   }
 
  private:
-  static sockaddr_in to(const std::string& address, std::uint16_t port) {
-    sockaddr_in out{};
-    out.sin_family = AF_INET;
-    out.sin_port = htons(port);
-    ::inet_pton(AF_INET, address.c_str(), &out.sin_addr);
+  static sockaddr_storage to(const std::string& address, std::uint16_t port) {
+    sockaddr_storage out{};
+    auto& four = reinterpret_cast<sockaddr_in&>(out);
+    four.sin_port = htons(port);  // where IPv6 has it, too
+    out.ss_family = address.find(':') == std::string::npos ? AF_INET : AF_INET6;
+    if (out.ss_family == AF_INET)
+      ::inet_pton(AF_INET, address.c_str(), &four.sin_addr);
+    else
+      ::inet_pton(AF_INET6, address.c_str(), &reinterpret_cast<sockaddr_in6&>(out).sin6_addr);
     return out;
   }
   unique_fd fd_;

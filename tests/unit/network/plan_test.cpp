@@ -379,6 +379,24 @@ TEST_F(host_plan, a_kernel_that_counts_no_guests_has_walls_all_the_same) {
   EXPECT_THAT(filter, HasSubstr("iifname . ip saddr != @seats drop"));
 }
 
+TEST_F(host_plan, a_vm_s_share_of_connections_is_divided_among_its_addresses) {
+  begin(routed, 0xc253d65d45000001U);
+  pb::Command shop;
+  shop.mutable_network_create()->set_name("shop");
+  shop.mutable_network_create()->set_subnet("10.88.0.0/24");
+  ASSERT_EQ(f.run(shop).error(), 0U);
+  auto spec = fixture::spec_of("web");
+  spec.add_nics();
+  spec.add_nics()->set_network("shop");
+  f.create(spec, 1);
+  EXPECT_THAT(
+      plan_for(all(), {.self = node_id{1}, .has_ipv6 = true, .connections_max = 400}).filter,
+      AllOf(
+          ContainsRegex("set sharing2 [^\n]*\"bxt0a4d0002\", \"bxt0a58"),
+          HasSubstr("iifname @sharing2 ct state new add @busy { ip6 saddr ct count over 100 }"),
+          HasSubstr("iifname != @sharing ct state new add @busy { ip saddr ct count over 200 }")));
+}
+
 TEST_F(host_plan, only_a_host_with_something_to_forward_forwards) {
   EXPECT_FALSE(on(1).forwards);
   create("db", 1);

@@ -27,8 +27,8 @@ TEST(undone, again_and_again_is_said_with_what_ends_it) {
   EXPECT_THAT(
       u.sentences(begin + 2min),
       ElementsAre("systemd-networkd takes addresses and routes of VMs away again and again: "
-                  "`ManageForeignRoutes=no` below [Network] in /etc/systemd/networkd.conf "
-                  "ends that"));
+                  "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` below "
+                  "[Network] in /etc/systemd/networkd.conf end that"));
   EXPECT_FALSE(u.note(part::routes, "", "", begin + 3min)) << "the log has it by now";
   EXPECT_THAT(u.sentences(begin + 14min), IsEmpty()) << "it has ended";
   EXPECT_TRUE(u.note(part::routes, "", "", begin + 15min)) << "this is another story";
@@ -47,6 +47,11 @@ TEST(undone, nobody_is_named_who_is_not_known) {
   EXPECT_THAT(u.sentences(begin),
               ElementsAre("another program takes the forwarding of packets away again and again: "
                           "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0"));
+}
+
+TEST(undone, a_socket_that_systemd_has_opened_is_that_of_networkd) {
+  EXPECT_EQ(name_of_sender(1, "/"), "systemd-networkd");
+  EXPECT_EQ(name_of_sender(1, "/no/such/folder"), name_of_process(1));
 }
 
 TEST(sysctl_files, the_one_that_is_loaded_last_counts) {
