@@ -77,10 +77,10 @@ std::map<std::string, unsigned> link_numbers() {
 
 std::string why_silent(int failed, const char* what, const char* protocol, std::uint16_t port) {
   const auto why =
-      failed == EADDRINUSE ? std::string{"another program has "} + protocol + " port " +
-                                 std::to_string(port) + " on all links of this host"
+      failed == EADDRINUSE ? std::string{"another program uses "} + protocol + " port " +
+                                 std::to_string(port) + " on all interfaces of this host"
       : failed == EMFILE || failed == ENFILE
-          ? "this node may have no more files open (LimitNOFILE, ulimit -n)"
+          ? "this node has reached the limit of open files (LimitNOFILE, ulimit -n)"
           : std::string{protocol} + " port " + std::to_string(port) + ": " + system_text(failed);
   return std::string{"guests get no "} + what + ": " + why;
 }
@@ -191,11 +191,11 @@ void answerer::desk::open_sockets() {
         static_cast<bool>(c.renewals), [&] { return c.renewals.open(at, dhcp_port); }, "addresses",
         "UDP", dhcp_port);
     need(
-        static_cast<bool>(c.questions), [&] { return c.questions.open(at, dns_port); }, "names",
-        "UDP", dns_port);
+        static_cast<bool>(c.questions), [&] { return c.questions.open(at, dns_port); },
+        "DNS answers", "UDP", dns_port);
     need(
         static_cast<bool>(c.streams), [&] { return listen_for_streams(at, c.streams); },
-        "long answers to questions for names", "TCP", dns_port);
+        "long DNS answers", "TCP", dns_port);
   }
   if (!has_ipv6) return;
   need(

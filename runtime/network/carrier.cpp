@@ -120,8 +120,7 @@ bool has_empty_chain(const std::string& table) {
 
 tl::expected<carrier, error> carrier::take() {
   carrier out;
-  if (!may_manage_network())
-    return cannot("the node is not root, nor has it the right to (CAP_NET_ADMIN)");
+  if (!may_manage_network()) return cannot("the node is not root and does not have CAP_NET_ADMIN");
   if (::access("/dev/net/tun", R_OK | W_OK) != 0)
     return cannot(system_error("/dev/net/tun").message);
   for (const auto& [name, path, package] :
@@ -132,11 +131,11 @@ tl::expected<carrier, error> carrier::take() {
       return cannot(std::string{name} + " is not installed (apt-get install " + package + ")");
   }
   out.taken_ = take_namespace();
-  if (!out.taken_) return cannot("another node has the network of this host");
+  if (!out.taken_) return cannot("another node already manages the network of this host");
   if (const auto asked = run_tool({out.nft_, "list", "tables"}); !asked.ok())
     return cannot("nft does not work: " + asked.reason());
   if (::faccessat(AT_FDCWD, "/proc/sys/net/ipv4/ip_forward", W_OK, AT_EACCESS) != 0)
-    return cannot("the kernel does not forward packets");
+    return cannot("the node cannot turn on packet forwarding in the kernel");
   return out;
 }
 
@@ -278,12 +277,13 @@ void carrier::forward_packets(const plan& wanted, const host& here) {
   mark(here);  // first: whoever comes after us is to know
   for (const auto& f : off) {
     if (f.is_ipv6) keep_hearing_routers();
-    if (!set_kernel(f.setting, "1")) return note("the kernel does not forward packets");
+    if (!set_kernel(f.setting, "1"))
+      return note("the node cannot turn on packet forwarding in the kernel");
     now += (now.empty() ? "" : ", ") + std::string{f.setting};
   }
   if (is_first && !now.empty())
-    tell("this host forwards packets from now on, for its VMs alone (/proc/sys/net: " + now +
-         "); it did not before, and does not when the node is removed");
+    tell("this host now forwards packets, only for its VMs (/proc/sys/net: " + now +
+         "); forwarding was off before, and is turned off again when the node is removed");
 }
 
 /// Each link has a setting of its own, which begins as `conf/default` says.
@@ -433,7 +433,7 @@ void carrier::set_bridge_filter(const std::string& text) {
   if (text.empty()) {
     (void)change_tables("delete table bridge blixard\n");
   } else if (const auto done = change_tables(text); !done.ok()) {
-    return note("VMs on bridges may take hardware addresses of others: " +
+    return note("VMs on bridges are not prevented from spoofing MAC addresses: " +
                 complaint_of("nft", done));
   }
   bridge_filter_ = text;
@@ -450,8 +450,8 @@ void carrier::forget_wrong_flows(const plan& wanted) {
     return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_right(f); });
   });
   if (forgotten != 0)
-    tell(std::to_string(forgotten) + (forgotten == 1 ? " connection has" : " connections have") +
-         " begun otherwise than they may by now: this host has forgotten them");
+    tell(std::to_string(forgotten) + (forgotten == 1 ? " connection does" : " connections do") +
+         " not match the current network rules: removed from this host's connection tracking");
 }
 
 std::string carrier::carry_out(const plan& wanted, const host& here) {
@@ -470,7 +470,7 @@ void carrier::make_all(const plan& wanted, const host& here) {
   set_filter(wanted.filter);
   set_bridge_filter(wanted.bridge_filter);
   if (!has_walls_)
-    return note("without its table of nftables this host makes no links and routes for VMs");
+    return note("the node's nftables table is missing, so it creates no links or routes for VMs");
   if (!had_walls) forget_wrong_flows(wanted);
   if (!make_links(wanted, here)) return;
   forwards_ = wanted.forwards;

@@ -173,12 +173,12 @@ std::vector<std::string> settings_in_the_way(std::string_view routes) {
       continue;
     out.push_back("this host does not forward packets from " + link +
                   ", so VMs get no answers from the outside: `sysctl net/ipv4/conf/" + link +
-                  "/forwarding=1` changes that");
+                  "/forwarding=1` fixes that");
   }
   if (kernel_has("ipv4/conf/all/arp_ignore") == "8")
     out.emplace_back(
         "this host answers no ARP requests, so VMs do not find their gateway: "
-        "`sysctl net.ipv4.conf.all.arp_ignore=2` changes that");
+        "`sysctl net.ipv4.conf.all.arp_ignore=2` fixes that");
   return out;
 }
 
@@ -193,14 +193,15 @@ std::map<std::string, std::string> networks_of_others(
       if (const auto subnet = parse_subnet(n->subnet()); subnet && is_in_the_way(*route, *subnet))
         out.try_emplace(n->name(),
                         "the network '" + n->name() + "' (" + n->subnet() +
-                            ") is not on this host, which has a route of others there: " +
+                            ") is not available on this host, which has a conflicting route: " +
                             route->line + "; choose another subnet, or remove that route");
   }
   if (out.contains(std::string{state::default_network}))
     for (const auto& n : networks)
       if (!n->subnet().empty())
-        out.try_emplace(n->name(), "the network '" + n->name() +
-                                       "' is not on this host: it needs the default one");
+        out.try_emplace(n->name(),
+                        "the network '" + n->name() +
+                            "' is not available on this host: it needs the default network");
   return out;
 }
 

@@ -173,7 +173,7 @@ std::vector<std::string> complaints_about(const wall& w, const host& here,
   const auto whose = [&](const std::string& chain) {
     return (opener.name.empty() ? "the chain '" + w.table + " " + chain + "' of another program"
                                 : "the firewall of this host (" + opener.name + ")") +
-           " drops what ";
+           " drops ";
   };
   // Somebody has mended it, there or in a chain that it calls.
   const bool lets_guests_in = has("iifname \"bx") || has("dport 67");
@@ -181,18 +181,18 @@ std::vector<std::string> complaints_about(const wall& w, const host& here,
       w.table.starts_with("ip6 ") || has(" " + std::to_string(main_port(here)));
   if (!w.input.empty() && !(lets_guests_in && lets_hosts_in))
     out.push_back(whose(w.input) +
-                  "comes to this host, and VMs get no address, no names and nothing from other "
-                  "hosts: " +
-                  opener.in + " let it through");
+                  "incoming packets, so VMs get no address, no DNS answers and no traffic from "
+                  "other hosts: " +
+                  opener.in + " let them through");
   if (!w.forward.empty() && !has("oifname \"bx") && !(w.table == "inet firewalld" && has("\"bx")))
-    out.push_back(whose(w.forward) + "is forwarded, and cuts VMs off: " + opener.through +
-                  " let it through");
+    out.push_back(whose(w.forward) + "forwarded packets, which cuts VMs off: " + opener.through +
+                  " let them through");
   if (w.forward.empty() || w.table == "inet firewalld") return out;
   for (const auto& bridge : bridges)
     if (!has("iifname \"" + bridge + "\" oifname \"" + bridge + "\""))
-      out.push_back(whose(w.forward) + "stays on the bridge '" + bridge +
-                    "' as well, and cuts its VMs off: " + opener_of(w, bridge) +
-                    " lets it through");
+      out.push_back(whose(w.forward) + "packets within the bridge '" + bridge +
+                    "' as well, which cuts its VMs off: " + opener_of(w, bridge) +
+                    " lets them through");
   return out;
 }
 

@@ -47,7 +47,7 @@ constexpr std::size_t troubles_max_bytes = 1500;
 constexpr std::size_t failed_max_bytes = 300;  // of the ports that cannot be had
 /// Always the same words: each change of them is a command to all nodes, and the tools name lines
 /// of their input.
-constexpr const char* refused = "the host's tools refuse part of it: see the node's log";
+constexpr const char* refused = "the host refuses part of the network setup: see the node's log";
 
 }  // namespace
 
@@ -206,8 +206,8 @@ void host_network::tell_of_missing(const std::set<part>& missing, const news& to
         if (const auto file = file_that_sets(std::string{f.name}, "0"); !file.empty())
           why = file + " sets " + std::string{f.name} + " to 0";
     if (undone_.note(what, who, why, now))
-      note_("info", std::string{name_of(what)} + " had gone, and is made again" +
-                        (who.empty() ? "" : ": " + who + " has taken it away"));
+      note_("info", "restoring " + std::string{name_of(what)} +
+                        (who.empty() ? " (found missing)" : " (removed by " + who + ")"));
   }
   tell_of(taken_away_, undone_.sentences(now));
 }
@@ -229,11 +229,11 @@ bool host_network::look_around(bool at_ports, bool at_routes) {
   found.reserve(taken.size());
   for (const auto& [port, program] : taken)
     found.push_back("port " + std::to_string(port.number) + (port.udp ? " (UDP)" : "") +
-                    " of this host does not lead to its VM: " + program + " has it");
+                    " of this host is not forwarded to its VM: " + program + " uses it");
   if (space_)
     for (const auto port : hidden_ports(picture_, here_.self))
       found.push_back("port " + std::to_string(port) +
-                      " of 127.0.0.1 does not lead to its VM: another VM publishes it");
+                      " of 127.0.0.1 is not forwarded to its VM: another VM publishes it");
   std::set<std::string> absent;
   if (at_routes) routes_ = routes_of_host();
   for (const auto& [network, why] : networks_of_others(picture_.networks, routes_)) {
@@ -247,8 +247,8 @@ bool host_network::look_around(bool at_ports, bool at_routes) {
   for (const auto& name : bridges)
     if (!there.contains(name))
       found.push_back("this host has no bridge '" + name +
-                      "', so VMs on it reach nobody: `ip link add " + name +
-                      " type bridge` makes one");
+                      "', so VMs on it have no connectivity: `ip link add " + name +
+                      " type bridge` creates it");
   tell_of(in_the_way_, std::move(found));
   const auto before = here_;
   here_.taken = std::move(taken);
@@ -284,7 +284,7 @@ std::vector<std::string> host_network::crowded() {
   if (refused_now <= std::exchange(refused_, refused_now)) return {};
   return {"a VM here has too many connections and gets no new ones: a VM may have " +
           std::to_string(here_.connections_max) +
-          ", in equal parts for its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
+          ", divided equally among its addresses; raise `sysctl net.netfilter.nf_conntrack_max` to "
           "allow more"};
 }
 
@@ -353,7 +353,7 @@ void host_network::carry_out() {
   answerer_.serve(std::make_shared<const directory>(picture_, here_));
   if (complaint != last_complaint_) {
     if (complaint.empty())
-      note_("info", "the network of the VMs is right again");
+      note_("info", "the network of the VMs works again");
     else
       note_("warn", "the network of the VMs: " + complaint);
   }

@@ -46,7 +46,7 @@ tl::expected<void, error> own_space::start_keeper() {
   keeper_ = lasting_process::begin({program, "infinity"}, folder_, [](int ready) {
     return make_namespaces() && ::write(ready, "1", 1) == 1;
   });
-  if (keeper_.pid == 0) return cannot("this host lets no user have namespaces of its own");
+  if (keeper_.pid == 0) return cannot("this host does not allow unprivileged user namespaces");
   return {};
 }
 
@@ -57,7 +57,8 @@ tl::expected<void, error> own_space::become_owner() const {
   const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};
   if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
     return tl::unexpected(system_error("a user namespace"));
-  if (!pass_on_network_rights()) return cannot("this host lets no user manage a network");
+  if (!pass_on_network_rights())
+    return cannot("this host does not let unprivileged users manage a network namespace");
   return {};
 }
 

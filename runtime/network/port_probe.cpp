@@ -48,7 +48,7 @@ std::string_view meaning_of(port_answer a) noexcept {
     case port_answer::silent:
       return "the VM does not answer there: it has a firewall of its own, or has not come up";
     case port_answer::nowhere:
-      return "its node has no way to the VM";
+      return "its node has no route to the VM";
   }
   return {};
 }

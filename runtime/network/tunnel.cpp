@@ -65,10 +65,10 @@ tl::expected<tunnel, error> tunnel::open() {
   if (::if_nametoindex(tunnel_link) != 0)
     key = key_in(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
   if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
-  if (!key) return cannot("wg makes no key");
+  if (!key) return cannot("wg could not generate a private key");
   out.private_key_ = *key;
   const auto open_part = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
-  if (!open_part) return cannot("wg makes no key");
+  if (!open_part) return cannot("wg could not derive the public key");
   out.public_key_ = *bytes_of_base64(*open_part);
   if (const auto complaint = out.restore(); !complaint.empty()) return cannot(complaint);
   return out;

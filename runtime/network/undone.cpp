@@ -9,13 +9,13 @@ namespace {
 std::string cure(part what, const std::string& by) {
   const auto is_by = [&](std::string_view name) { return by.find(name) != std::string::npos; };
   if (what == part::table)
-    return "let its rules begin with `delete table` of its own ones instead of `flush ruleset`";
+    return "start its rules with `delete table` for its own tables instead of `flush ruleset`";
   if (is_by("systemd-networkd"))
-    return "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` below [Network] in "
-           "/etc/systemd/networkd.conf end that";
+    return "set `ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under [Network] "
+           "in /etc/systemd/networkd.conf";
   if (is_by("NetworkManager"))
-    return "`unmanaged-devices=interface-name:bx*` below [keyfile] in "
-           "/etc/NetworkManager/NetworkManager.conf ends that";
+    return "set `unmanaged-devices=interface-name:bx*` under [keyfile] in "
+           "/etc/NetworkManager/NetworkManager.conf";
   return {};
 }
 
@@ -24,13 +24,13 @@ std::string cure(part what, const std::string& by) {
 std::string_view name_of(part what) noexcept {
   switch (what) {
     case part::table:
-      return "the node's table of nftables";
+      return "the node's nftables table";
     case part::links:
       return "links of VMs";
     case part::routes:
       return "addresses and routes of VMs";
     case part::forwarding:
-      return "the forwarding of packets";
+      return "packet forwarding";
   }
   return {};
 }
@@ -53,9 +53,8 @@ std::vector<std::string> undone::sentences(time_point now) const {
   for (const auto& [what, it] : all_) {
     if (!it.is_said || now - it.times.back() > within) continue;
     auto end = it.why.empty() ? cure(what, it.by) : it.why;
-    out.push_back((it.by.empty() ? "another program" : it.by) + " takes " +
-                  std::string{name_of(what)} + " away again and again" +
-                  (end.empty() ? "" : ": " + end));
+    out.push_back((it.by.empty() ? "another program" : it.by) + " keeps removing " +
+                  std::string{name_of(what)} + (end.empty() ? "" : ": " + end));
   }
   return out;
 }

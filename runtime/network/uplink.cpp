@@ -134,7 +134,7 @@ std::string uplink::let_in(const std::set<way_in>& wanted) const {
   for (const auto& way : wanted)
     if (!there.contains(way) && !add(way))
       complaints += (complaints.empty() ? "port " : ", port ") + std::to_string(way.port.number) +
-                    " of this host cannot be had";
+                    " of this host cannot be opened";
   return complaints;
 }
 
@@ -170,10 +170,10 @@ void uplink_watch::run() {
     if (const auto process = of_.process(); process && !wait_for(process, -1)) return;
     pause =
         next_pause(pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
-    std::string why = "slirp4netns has ended";
+    std::string why = "slirp4netns has exited";
     for (;;) {
       // The same words each time: all nodes hear of other ones.
-      told_(why + ", and VMs of this node reach nobody but each other; it is started again");
+      told_(why + ", so VMs of this node can reach only each other; the node is restarting it");
       if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
       const auto done = of_.open_again();
       if (done) break;

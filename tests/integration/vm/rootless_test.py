@@ -93,7 +93,7 @@ class Rootless(Case):
             pid = int((node.data / "network-uplink").read_text().split()[0])
             os.kill(pid, signal.SIGKILL)
             eventually("it answers again", is_reached)
-            self.assertIn("slirp4netns has ended", node.log())
+            self.assertIn("slirp4netns has exited", node.log())
         with self.subTest("started by root it has its host's network, and the port for it"):
             node.end()
             program = pathlib.Path(node.program)

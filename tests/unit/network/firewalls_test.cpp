@@ -43,9 +43,9 @@ TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
   auto shut = like_firewalld("");
   shut.replace(shut.find("\t\taccept"), 8, "\t\tjump none");
   EXPECT_THAT(said_of(shut),
-              ElementsAre(AllOf(HasSubstr("(firewalld)"), HasSubstr("no names"),
+              ElementsAre(AllOf(HasSubstr("(firewalld)"), HasSubstr("no DNS answers"),
                                 HasSubstr("--add-interface=bx+"), HasSubstr("--add-port=4789/udp")),
-                          AllOf(HasSubstr("is forwarded"), HasSubstr("bx+"))));
+                          AllOf(HasSubstr("drops forwarded packets"), HasSubstr("bx+"))));
   auto open = like_firewalld("iifname \"bx*\" goto trusted|udp dport 4789 accept|");
   open.replace(open.find("\t\taccept"), 8, "\t\tjump none");
   EXPECT_THAT(said_of(open), IsEmpty());

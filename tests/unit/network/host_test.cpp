@@ -249,8 +249,9 @@ TEST_F(made_host, what_the_tools_say_is_for_the_log_alone) {
   f.create("web", 1);
   tell();
   eventually("the cluster is told", [this] { return !kept->troubles().empty(); });
-  EXPECT_THAT(kept->troubles(),
-              ::testing::ElementsAre("the host's tools refuse part of it: see the node's log"));
+  EXPECT_THAT(
+      kept->troubles(),
+      ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
   ::poll(nullptr, 0, 2000);
   EXPECT_THAT(kept->troubles(), ::testing::SizeIs(1)) << "nobody has taken anything away";
   tool("ip link del other");
@@ -502,10 +503,10 @@ TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
   eventually("it is said", [this] { return !kept->troubles().empty(); });
   EXPECT_THAT(kept->troubles(),
               ::testing::ElementsAre(::testing::AllOf(
-                  HasSubstr("nft"), HasSubstr("takes the node's table of nftables away"),
+                  HasSubstr("nft"), HasSubstr("keeps removing the node's nftables table"),
                   HasSubstr("`delete table`"))));
   kept.reset();
-  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("again and again"));
+  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("keeps removing"));
 }
 
 TEST_F(made_host, without_walls_there_is_no_network) {
@@ -516,7 +517,7 @@ TEST_F(made_host, without_walls_there_is_no_network) {
   const host here{.self = node_id{1}, .address = "0.0.0.0"};
   auto wanted = plan_for(all(), here);
   const auto good = std::exchange(wanted.filter, "no table");
-  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("makes no links"));
+  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("creates no links"));
   EXPECT_THAT(tool("ip link"), Not(HasSubstr("bx")));
   wanted.filter = good;
   EXPECT_EQ(ours->carry_out(wanted, here), "");

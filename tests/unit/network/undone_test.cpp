@@ -24,11 +24,10 @@ TEST(undone, again_and_again_is_said_with_what_ends_it) {
   EXPECT_TRUE(u.note(part::routes, "systemd-networkd", "", begin + 1min));
   EXPECT_THAT(u.sentences(begin + 1min), IsEmpty());
   EXPECT_TRUE(u.note(part::routes, "", "", begin + 2min));
-  EXPECT_THAT(
-      u.sentences(begin + 2min),
-      ElementsAre("systemd-networkd takes addresses and routes of VMs away again and again: "
-                  "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` below "
-                  "[Network] in /etc/systemd/networkd.conf end that"));
+  EXPECT_THAT(u.sentences(begin + 2min),
+              ElementsAre("systemd-networkd keeps removing addresses and routes of VMs: set "
+                          "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under "
+                          "[Network] in /etc/systemd/networkd.conf"));
   EXPECT_FALSE(u.note(part::routes, "", "", begin + 3min)) << "the log has it by now";
   EXPECT_THAT(u.sentences(begin + 14min), IsEmpty()) << "it has ended";
   EXPECT_TRUE(u.note(part::routes, "", "", begin + 15min)) << "this is another story";
@@ -45,7 +44,7 @@ TEST(undone, nobody_is_named_who_is_not_known) {
   for (int i = 0; i < undone::often; ++i)
     u.note(part::forwarding, "", "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0", begin);
   EXPECT_THAT(u.sentences(begin),
-              ElementsAre("another program takes the forwarding of packets away again and again: "
+              ElementsAre("another program keeps removing packet forwarding: "
                           "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0"));
 }
 
