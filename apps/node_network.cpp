@@ -99,7 +99,7 @@ node_network none(std::string reason) {
 /// As `none`, for a node that may have had one before.
 node_network none_any_more(node_id self, std::string reason) {
   if (network::carrier::clear_away(self))
-    spdlog::info("the VMs' network that this node had on its host is removed: {}", reason);
+    spdlog::info("this node has removed its VM network from the host: {}", reason);
   return none(std::move(reason));
 }
 
@@ -135,14 +135,14 @@ void lead_in(const network::uplink& by, network::host& here, node_network& out) 
   const auto port = static_cast<std::uint16_t>(network::main_port(here));
   std::string why;
   if (here.address.find(':') != std::string::npos)
-    why = "slirp4netns knows no IPv6";
+    why = "slirp4netns cannot forward IPv6 ports";
   else if (!by.let_in({{port, true}, false}))
-    why = "port " + std::to_string(port) + " (UDP) cannot be had";
+    why = "port " + std::to_string(port) + " (UDP) cannot be opened";
   out.is_relayed = true;  // to those that have no tunnel to it
   out.is_alone = !why.empty();
   here.address = out.is_alone ? "" : "0.0.0.0";
   if (!out.is_alone) return;
-  out.reason = "of this host alone: " + why;
+  out.reason = "limited to this host: " + why;
   spdlog::warn("VMs here and those on other hosts do not reach each other: {}", why);
 }
 
@@ -174,7 +174,7 @@ tl::expected<network::carrier, error> prepare(const node_config& config, bool al
   auto carrier = network::carrier::take();
   if (!carrier) return carrier;
   if (alone)
-    out.reason = "of this host alone: no other one reaches " + advertise;
+    out.reason = "limited to this host: no other host can reach " + advertise;
   else
     connect_hosts(config, *carrier, here, out);
   out.has_ipv6 = here.has_ipv6 = has_ipv6();
@@ -189,9 +189,10 @@ network_space enter_network_space(const node_config& config) {
   if (!offers_qemu(config) || (is_loopback(where) && config.network != "routed")) return nullptr;
   // The node enters the namespace itself, and processes that it runs would lose sudo and groups.
   if (offers(config, "process") && config.network != "routed")
-    return tl::unexpected(make_error(errc::unsupported,
-                                     "its processes would lose rights: --backend qemu or --network "
-                                     "routed gives VMs a network all the same"));
+    return tl::unexpected(
+        make_error(errc::unsupported,
+                   "its process workloads would lose sudo and groups in a user namespace; use "
+                   "--backend qemu or --network routed to give VMs a network anyway"));
   auto space = network::own_space::enter(config.data_dir);
   if (!space) return tl::unexpected(space.error());
   return std::make_shared<network::own_space>(std::move(*space));
@@ -208,7 +209,8 @@ node_network open_network(const node_config& config, const std::string& advertis
   const auto where = parse_endpoint(advertise);
   const bool alone = !where || is_loopback(*where);
   if (alone && config.network != "routed")
-    return none("no other host reaches " + advertise + "; --network routed has it all the same");
+    return none("no other host can reach " + advertise +
+                "; use --network routed to give VMs a network anyway");
   if (!space) return none("the node is not root, and " + space.error().message);
   network::host here{
       .self = config.id, .address = {}, .is_own_space = *space != nullptr, .own_ports = ports};
