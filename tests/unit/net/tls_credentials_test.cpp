@@ -184,7 +184,7 @@ TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
   f.put(ca, ca.node(3));  // good files, but another node's
   EXPECT_EQ(got->context(7 * s), first);
   ASSERT_EQ(told.lines.size(), 2u);
-  EXPECT_NE(told.lines[1].second.find("belongs to node 3"), std::string::npos)
+  EXPECT_NE(told.lines[1].second.find("certificate of node 3"), std::string::npos)
       << told.lines[1].second;
   f.put(ca, ca.node(2));
   EXPECT_NE(got->context(9 * s), first) << "what is right at last is taken";

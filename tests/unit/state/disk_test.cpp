@@ -309,8 +309,7 @@ TEST_F(named_disks, go_on_in_another_cluster_from_the_copy_that_proves_to_be_the
   EXPECT_EQ(good_on(disk("db")), nodes) << "any may have gone on";
   ASSERT_EQ(code_of(create_vm("with", GiB, 'm')), errc::ok);
   EXPECT_THAT(attach("db", "with").message(),
-              HasSubstr(testing::worded("not known until a VM starts with it as its only disk",
-                                        "shows when a VM starts from it alone")));
+              HasSubstr("not known until a VM starts with it as its only disk"));
   ASSERT_EQ(code_of(create_vm("without", 0, 'x')), errc::ok);
   ASSERT_EQ(code_of(attach("db", "without")), errc::ok);
   EXPECT_TRUE(is_unsure_of_copies(f.vm("without")));
