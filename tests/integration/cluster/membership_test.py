@@ -397,7 +397,7 @@ class Membership(Case):
                 *("--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--advertise", address),
             )
             self.assertEqual(code, 3, out)
-            self.assertIn("not an address that other nodes can connect to", out)
+            self.assertIn("not an address that others can connect to", out)
 
     def test_a_node_whose_removal_would_cost_the_majority_is_not_removed(self):
         cluster = self.cluster(3)
