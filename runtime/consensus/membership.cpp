@@ -156,10 +156,10 @@ void membership::remove(const admin_request& request, node_id id) {
 // Whoever leads now takes this node out of the configuration; this node, if nobody wanted to lead.
 void membership::leave() {
   const auto [from, frame, until] = std::exchange(leaving_, {});
-  if (b_.core.is_leader())
-    remove_member(from, b_.core.id());
-  else
-    b_.to.route(from, frame);
+  if (!b_.core.is_leader()) return b_.to.route(from, frame);
+  // Others may have been removed, or lost, while it waited.
+  if (const auto why = why_not_remove(b_.core.id())) return b_.to.refuse(from, *why);
+  remove_member(from, b_.core.id());
 }
 
 // Its VMs may still run until its lease ends: from here on it gets no grant, and the leader gives

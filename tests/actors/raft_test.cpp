@@ -180,6 +180,24 @@ TEST(raft_actor, a_removed_leader_leads_until_those_who_stay_know_and_then_goes)
   EXPECT_EQ(n.exit_code, 13);
 }
 
+TEST(raft_actor, a_leader_that_found_no_successor_stays_if_the_others_are_no_majority_by_then) {
+  raft_node n({node_id{1}, node_id{2}, node_id{3}});
+  n.lead_three();
+  n.others_answer_heartbeat();
+  ask_to_remove_itself(n);
+  ASSERT_TRUE(n.seen.answers.empty());
+  n.facts.links.store(std::make_shared<const link_view>(link_view{{{node_id{2}, true}}}));
+  for (int i = 0; i < 7; ++i) {
+    n.tick(1);
+    n.others_answer_heartbeat();
+  }
+  ASSERT_EQ(n.seen.answers.size(), 1U);
+  EXPECT_EQ(answer_in(n.seen.answers[0].frame).error(),
+            static_cast<std::uint32_t>(errc::invalid_state));
+  for (const auto& written : n.seen.persists)
+    for (const auto& e : written.entries) EXPECT_NE(e.kind, entry_kind::conf);
+}
+
 TEST(raft_actor, the_others_hear_of_a_commit_once_its_command_is_applied_and_answered) {
   raft_node n({node_id{1}, node_id{2}, node_id{3}});
   n.lead_three();
