@@ -146,6 +146,7 @@ TEST(published, no_reader_ever_sees_a_torn_group_or_applied_beyond_commit) {
     while (!done) page.set_state(state_of(committed.load(std::memory_order_acquire)));
   });
   std::vector<std::thread> readers;
+  readers.reserve(2);
   for (int r = 0; r < 2; ++r) {
     readers.emplace_back([&] {
       std::uint64_t last_commit = 0;

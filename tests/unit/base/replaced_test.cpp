@@ -64,6 +64,7 @@ TEST(replaced, no_reader_sees_a_mixture_or_goes_back_and_nothing_is_left_behind)
     members.store(std::make_shared<sample>(1));
     std::atomic<bool> done{false};
     std::vector<std::thread> readers;
+    readers.reserve(3);
     for (int r = 0; r < 3; ++r) {
       readers.emplace_back([&] {
         std::uint64_t last = 0;
