@@ -62,7 +62,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       read_by_old_answers lease_without_drift lease_after_transfer vote_not_synced
       snapshot_without_dir_sync refused_segment_forgotten:1000 sessions_lost applied_twice leases_forgotten long_lease_forgotten
       lowered_lease_forgotten condemned_gets_lease other_disk_takes_over
-      lease_beside_strangers stay_keeps_its_number chunk_of_another:500 chunk_behind_a_gap
+      lease_beside_strangers stay_keeps_its_number:1000 chunk_of_another:500 chunk_behind_a_gap
       incoming_unchecked leader_unknown repair_forgotten repair_by_old_append copy_is_original
       majority_of_copies witness_has_data
       witness_leads gate_ignored ack_before_sync ack_newest_sequence hard_state_not_written
@@ -90,6 +90,10 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault update=0.08)  # nor do most clusters begin with an older program
     elseif(name STREQUAL lowered_lease_forgotten)
       set(more --fault failover=0.03)  # nor do most clusters change their leases
+    elseif(name STREQUAL stay_keeps_its_number)
+      # nor do VMs come back to a node just when it returns, nor stay frozen where hosts lose power
+      set(more --fault returned_to=0.9 --fault partition=0.03 --fault crash=0 --fault power_cut=0 --fault power_call=0
+        --fault membership=0 --fault short_reign=0 --fault witnesses=0)
     elseif(name STREQUAL lease_from_arrival)
       set(more --fault delay=0.1)
     endif()

@@ -51,6 +51,8 @@ class driver final : private consensus::surroundings,
   /// It stops soon, and its VMs should outlive that.
   void ask_for_longer_lease();
   void set_failover(std::uint32_t seconds);
+  /// As a host that has shut down says it of itself.
+  void say_down(const pb::Node& node);
   /// A read that nobody waits for: only whether it is confirmed rightly counts.
   void probe_read();
   /// Half a second without anything to write: the marks of what is durable are durable, too.

@@ -225,6 +225,7 @@ void driver::do_duties() {
 void driver::propose(consensus::duty why, slice command) {
   const bool knows = why != consensus::duty::raises_level || where_.level == limits::level;
   if (knows) send_own(command);
+  if (why == consensus::duty::registers) world_.registers(where_);
 }
 
 /// 0: there is none.
@@ -260,6 +261,14 @@ void driver::ask_for_longer_lease() {
   const auto command = state_->registration().longer_lease(planned_lease_s, moment());
   if (!command.empty()) lease_.hold_longer();
   send_own(command);
+  flush();
+}
+
+void driver::say_down(const pb::Node& node) {
+  pb::Command c;
+  c.mutable_node_down()->set_node(node.id());
+  c.mutable_node_down()->set_incarnation(node.incarnation());
+  tell(c);
   flush();
 }
 

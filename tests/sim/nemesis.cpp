@@ -89,6 +89,17 @@ void world::go_on_from_older(member& m, fault f) {
   f == fault::old_copy ? put_back_older(m) : move_all(m);
 }
 
+/// What operators do.
+void world::operate(member& m, fault f) {
+  if (f == fault::planned_stop) return stop_soon(m);
+  if (f == fault::failover) return change_failover(m);
+  if (f == fault::moved) return move(m);
+  if (f == fault::all_moved) return move_everybody();
+  if (f == fault::update) return update();
+  if (f == fault::comeback) return begin_comeback();
+  f == fault::transfer ? hand_over() : change_membership();
+}
+
 void world::strike(fault f) {
   auto* m = anybody_up();
   if (m == nullptr) return;
@@ -125,25 +136,21 @@ void world::strike(fault f) {
       return f == fault::pause ? pause(*m) : stall(*m);
     case fault::lease_edge:
       return cut_at_the_edge();
-    case fault::planned_stop:
-      return stop_soon(*m);
-    case fault::failover:
-      return change_failover(*m);
     case fault::lost_disk:
     case fault::old_copy:
     case fault::all_copies:
     case fault::recover:
     case fault::restore:
       return go_on_from_older(*m, f);
+    case fault::planned_stop:
+    case fault::failover:
     case fault::moved:
     case fault::all_moved:
-      return f == fault::moved ? move(*m) : move_everybody();
     case fault::update:
     case fault::comeback:
-      return f == fault::update ? update() : begin_comeback();
     case fault::transfer:
     case fault::membership:
-      return f == fault::transfer ? hand_over() : change_membership();
+      return operate(*m, f);
     case fault::loss:
     case fault::duplicate:
     case fault::delay:
@@ -159,6 +166,7 @@ void world::strike(fault f) {
     case fault::chunk_loss:
     case fault::chunk_stop:
     case fault::witnesses:
+    case fault::returned_to:
       return;  // where messages, disks, clocks, elections and changes are
   }
 }
@@ -219,6 +227,28 @@ void world::change_failover(member& m) {
   const auto at = lead->core().id();
   if (shortens && m.where.id != at) stop(m, false);
   at_once(at, [shortens](driver& d) { d.set_failover(shortens ? 8 : 9); });
+}
+
+// The VM may be placed on the node again before that has heard of its own registration: then it
+// learns both at once, and must not take the run that it has frozen for the new one.
+void world::registers(const site& where) {
+  const auto how_often = dial(fault::returned_to);
+  if (how_often == 0 || where.frozen.empty() || !dice_.chance(how_often)) return;
+  later(0, [this, &m = members_.at(where.id)] {
+    auto* lead = leader();
+    if (healing_ || lead == nullptr || !m.process) return;
+    const auto at = lead->core().id();
+    for (auto& [id, heir] : members_) {
+      const auto node = lead->machine().node(id);
+      const auto runs_there = [&there = heir.where](auto vm) { return there.runs(vm); };
+      if (id == at || id == m.where.id || !node || !heir.process ||
+          std::ranges::none_of(m.where.frozen, runs_there))
+        continue;
+      pause(m);
+      stop(heir, true);
+      return at_once(at, [node](driver& d) { d.say_down(*node); });
+    }
+  });
 }
 
 void world::end_process(member& m) {

@@ -58,7 +58,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"moved", 0},
                                                {"all_moved", 0},
                                                {"update", 0},
-                                               {"failover", 0}}};
+                                               {"failover", 0},
+                                               {"returned_to", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",        "retry_without_session", "empty_disk_votes", "removed_id_is_new",
@@ -204,6 +205,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 9) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
+  }
+  if (o.seed % 16 == 7) {
+    const auto at = static_cast<std::size_t>(fault::returned_to);
+    out[at] = o.fixed[at].value_or(700'000);
   }
   if (o.seed % 16 == 8) {
     const auto at = static_cast<std::size_t>(fault::failover);

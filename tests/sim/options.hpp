@@ -64,10 +64,12 @@ enum class fault : std::uint8_t {
   restore,       // all are gone, and a backup of one of them goes on
   moved,         // a machine comes back at another address
   all_moved,     // all do
-  update,    // one more node gets today's program, all began with an older one; or one goes back
-  failover,  // leases become longer (`cluster set --failover-after`), or as short as before
+  update,       // one more node gets today's program, all began with an older one; or one goes back
+  failover,     // leases become longer (`cluster set --failover-after`), or as short as before
+  returned_to,  // a node with a frozen VM registers, and that VM's new host shuts down (chance
+                // each)
 };
-inline constexpr std::size_t fault_count = 47;
+inline constexpr std::size_t fault_count = 48;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to

@@ -233,6 +233,8 @@ class host {
   virtual std::uint64_t vm_starts(const site& where, std::uint64_t vm) = 0;
   /// The node has its lease again, or still. Throws, too, where it was started anew since.
   virtual void vm_goes_on(const site& where, std::uint64_t vm) = 0;
+  /// The node has proposed its registration.
+  virtual void registers(const site& where) = 0;
   virtual vm_data& data() noexcept = 0;
   /// The disk of a VM that is to start there is not: no other site may have it.
   virtual void misses_disk(const site& where, std::uint64_t vm, std::string_view disk) = 0;

@@ -74,6 +74,7 @@ class world final : public host {
   void vm_is(const site& where, const pb::Vm& vm) override;
   std::uint64_t vm_starts(const site& where, std::uint64_t vm) override;
   void vm_goes_on(const site& where, std::uint64_t vm) override;
+  void registers(const site& where) override;
   vm_data& data() noexcept override { return vm_data_; }
   void misses_disk(const site& where, std::uint64_t vm, std::string_view disk) override;
   void trace(const char* what, node_id id, std::uint64_t a, std::uint64_t b) override;
@@ -193,6 +194,7 @@ class world final : public host {
   void strike(fault f);
   void stop(member& m, bool power);
   void end_process(member& m);
+  void operate(member& m, fault f);
   void stop_soon(member& m);
   void change_failover(member& m);
   void cut_links(fault f);

@@ -46,6 +46,12 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     if(name STREQUAL place_keeps_generation)  # few copies are taken away and come back where all else happens, too
       set(more --faults 60 --without refitted --without cluster_lost --without put_back --without moved)
     endif()
+    if(name STREQUAL back_after_use)  # few VMs stay frozen for so long where hosts also die
+      foreach(fault daemon_killed host_killed power_lost put_back disk_error slow_disk guest_killed replaced refitted
+          cluster_lost)
+        list(APPEND more --without ${fault})
+      endforeach()
+    endif()
     add_test(NAME disks_sim_mutants.${name}
       COMMAND blixard-disks-sim-mutants --seeds 4000 --hunt --mutant ${name} ${more})
     set_tests_properties(disks_sim_mutants.${name} PROPERTIES LABELS "sim" TIMEOUT 300)
