@@ -92,6 +92,7 @@ TEST(block_pool, threads_that_pass_blocks_around_never_write_into_each_others) {
   constexpr int threads = 4, steps = 20'000;
   std::array<std::atomic<std::uint64_t*>, 16> table{};
   std::vector<std::thread> team;
+  team.reserve(threads);
   std::atomic<int> spoiled{0};
   for (int t = 0; t < threads; ++t)
     team.emplace_back([&, t] {

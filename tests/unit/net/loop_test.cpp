@@ -68,6 +68,7 @@ TEST_P(posts_from_threads, arrive_once_and_in_each_threads_order) {
   int total = 0;
   std::thread runner{[&] { l.run(); }};
   std::vector<std::thread> posters;
+  posters.reserve(threads);
   std::atomic<int> pace{0};
   for (int t = 0; t < threads; ++t)
     posters.emplace_back([&, t] {

@@ -67,8 +67,8 @@ TEST(buffer_pool, what_was_never_used_is_still_there_when_more_is_needed) {
 
 TEST(buffer_pool, grows_to_its_bound_and_serves_from_the_heap_above_it) {
   buffer_pool pool{tiny()};
-  std::vector<ref<buffer>> out;
-  for (int i = 0; i < 5; ++i) out.push_back(pool.acquire(10));
+  std::vector<ref<buffer>> out(5);
+  for (auto& one : out) one = pool.acquire(10);
   auto s = pool.stats().classes[0];
   EXPECT_EQ(s.hits, 3u);
   EXPECT_EQ(s.misses, 2u);
@@ -117,6 +117,7 @@ TEST(buffer_pool, takes_buffers_back_from_any_thread) {
   std::atomic<bool> done{false};
   std::atomic<int> damaged{0};
   std::vector<std::thread> droppers;
+  droppers.reserve(std::size(inbox));
   for (auto& slot : inbox)
     droppers.emplace_back([&] {
       for (;;) {
