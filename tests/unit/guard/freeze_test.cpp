@@ -63,16 +63,16 @@ TEST(freezer, a_process_that_waits_in_the_kernel_counts_as_stopped_and_stops_whe
     if (::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0) == 0) ::pause();
     for (;;) ::pause();
   }
-  ASSERT_TRUE(eventually([&] {
-    const auto threads = awake_threads_of(waits);
-    return threads.size() == 1 && threads[0].is_in_kernel && children_of(waits).size() == 1;
+  EXPECT_TRUE(eventually([&] {  // a sanitizer may have a thread of its own there
+    return std::ranges::any_of(awake_threads_of(waits), &awake_thread::is_in_kernel) &&
+           children_of(waits).size() == 1;
   }));
   freezer f;
   EXPECT_TRUE(f.freeze());
-  ::kill(children_of(waits).at(0), SIGKILL);
+  for (const pid_t child : children_of(waits)) ::kill(child, SIGKILL);
   EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).empty(); }));
   f.thaw();
-  EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).size() == 1; }));
+  EXPECT_TRUE(eventually([&] { return !awake_threads_of(waits).empty(); }));
   ::kill(waits, SIGKILL);
   ::waitpid(waits, nullptr, 0);
 }
