@@ -6,6 +6,7 @@ every node's log and the one command that runs it again with the same seed. Noth
 for a result: `eventually` polls to a deadline, which is generous, because the machine may be
 busy.
 """
+import contextlib
 import json
 import os
 import pathlib
@@ -400,6 +401,12 @@ class Case(unittest.TestCase):
             self.say_what_happened()
         for cluster in self.clusters:
             cluster.end()
+        # Guards whose state.json is on a disk that was full, or is not mounted any more: their VMs would stay frozen.
+        ours = b"\0guard\0" + bytes(self.folder) + b"/"
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError):  # it has ended meanwhile
+                if ours in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
+                    os.kill(int(pid), signal.SIGKILL)
 
     def say_what_happened(self):
         for log in sorted(self.folder.glob("**/*.log")):
