@@ -200,7 +200,7 @@ class Vms(Case):
         first.start()
         eventually(
             "that node has them",
-            lambda: "last words" in others[0].ctl("vm", "logs", "web")[1]["result"].get("lines", []),
+            lambda: "last words" in others[0].ctl("vm", "logs", "web")[1].get("result", {}).get("lines", []),
         )
 
     def test_two_of_three_that_are_dead_are_not_healthy(self):
