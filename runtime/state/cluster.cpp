@@ -4,6 +4,7 @@
 
 #include "runtime/state/condition.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -112,12 +113,15 @@ const noun& cluster_noun() {
   using c = pb::Command;
   using q = pb::Query;
   static const noun cluster{
-      .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed,
+      .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::cluster_level, raise_level>}},
       .queries = {{.field = q::kClusterStatusFieldNumber,
+                   .needs = needs::any_role_or_itself,
                    .answer = [](const machine::tables& t, const q&,
                                 pb::Answer& out) { show_status(t, out); }},
-                  {.field = q::kDigestFieldNumber, .answer = reply<&q::digest, digest_at>}}};
+                  {.field = q::kDigestFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply<&q::digest, digest_at>}}};
   return cluster;
 }
 

@@ -9,7 +9,7 @@
 namespace blixard::state {
 namespace {
 
-enum wire_type : std::uint32_t { varint = 0, bytes = 2 };
+enum wire_type : std::uint32_t { varint = 0, fixed64 = 1, bytes = 2 };
 
 constexpr std::uint32_t tag(std::uint32_t field, wire_type type) { return field << 3 | type; }
 
@@ -45,6 +45,12 @@ class reader {
     const auto out = data_.substr(at_, size);
     at_ += size;
     return out;
+  }
+  void skip(std::size_t size) noexcept {
+    if (size > data_.size() - at_)
+      fail();
+    else
+      at_ += size;
   }
   std::uint64_t fail() noexcept {
     ok_ = false;
@@ -155,6 +161,46 @@ errc judge_client_command(frame_kind kind, const slice& command, std::uint32_t l
   }
   if (!r.ok() || !says_what) return errc::invalid_argument;
   return known ? errc::ok : errc::unsupported;
+}
+
+// With two operations it would be about one thing here, and about another where it is read.
+subject subject_of(frame_kind kind, const slice& body) noexcept {
+  using c = pb::Command;
+  using q = pb::Query;
+  const bool reads = kind == frame_kind::query || kind == frame_kind::local;
+  const std::uint32_t who =
+      reads ? std::uint32_t{q::kWhoFieldNumber} : std::uint32_t{c::kWhoFieldNumber};
+  std::uint32_t operation = 0;
+  int operations = 0;
+  reader r{body.text()};
+  for (int fields = 0; r.more(); ++fields) {
+    const auto t = r.next_tag();
+    if (t >> 3U == who) return subject::forged;
+    if (t >> 3U == 0 || fields == fields_max) return subject::unreadable;
+    if (t >> 3U >= first_operation) {
+      operation = t >> 3U;
+      ++operations;
+    }
+    if ((t & 7U) == varint)
+      (void)r.number();
+    else if ((t & 7U) == bytes)
+      (void)r.text();
+    else if ((t & 7U) == fixed64 && reads)
+      r.skip(sizeof(std::uint64_t));
+    else
+      (void)r.fail();
+  }
+  if (!r.ok() || operations > 1) return subject::unreadable;
+  if (reads) {
+    if (operation == q::kKvGetFieldNumber || operation == q::kKvListFieldNumber)
+      return subject::key_read;
+    return operation == q::kHostCertificateFieldNumber ? subject::invitation : subject::other;
+  }
+  if (operation >= c::kKvPutFieldNumber && operation <= c::kKvDeleteFieldNumber)
+    return subject::key_write;
+  const bool gives =
+      operation == c::kAccessSetFieldNumber || operation == c::kTokenCreateFieldNumber;
+  return gives ? subject::rights : subject::other;
 }
 
 }  // namespace blixard::state

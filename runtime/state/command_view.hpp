@@ -35,4 +35,16 @@ struct kv_put_view {
 [[nodiscard]] errc judge_client_command(frame_kind kind, const slice& command,
                                         std::uint32_t level) noexcept;
 
+/// What a command or a query is about, as far as the door looks.
+enum class subject : std::uint8_t {
+  key_read,
+  key_write,
+  rights,      // gives or takes them
+  invitation,  // what a host that has one asks
+  forged,      // says itself who asks
+  unreadable,  // to its end; or is about two things
+  other
+};
+[[nodiscard]] subject subject_of(frame_kind kind, const slice& body) noexcept;
+
 }  // namespace blixard::state

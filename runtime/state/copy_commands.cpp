@@ -24,6 +24,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/loose_copies.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
@@ -283,14 +284,14 @@ void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
 const noun& copy_noun() {
   using c = pb::Command;
   static const noun copies{
-      .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed,
+      .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::copies_change, &copy_commands::change>},
-                   {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed,
+                   {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::copy_place, &copy_commands::place>},
                    {c::kVmMoveFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::vm_move, &copy_commands::move>},
+                    needs::its_operator, run<&c::vm_move, &copy_commands::move>},
                    {c::kNodeDrainFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::node_drain, &copy_commands::drain>}}};
+                    needs::operator_of_all, run<&c::node_drain, &copy_commands::drain>}}};
   return copies;
 }
 

@@ -13,6 +13,7 @@
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
@@ -346,8 +347,10 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::DiskRef& q, pb::Answer& out) {
+void show_one(const machine::tables& t, const pb::DiskRef& q, const rights& asker,
+              pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
+  if (!asker.sees(tenant)) return refuse_unknown(tenant, q.name(), out);
   if (const auto* loose = t.vms_and_nodes.loose_disks().find(disk_key(tenant, q.name()))) {
     *out.mutable_disks()->add_items() = *loose;
     return;
@@ -413,23 +416,31 @@ const noun& disk_noun() {
   using q = pb::Query;
   static const noun disks{
       .commands = {{c::kDiskCreateFieldNumber, 1, proposer::client, room::asked,
-                    run<&c::disk_create, &disk_commands::create>},
+                    needs::its_operator, run<&c::disk_create, &disk_commands::create>},
                    {c::kDiskAttachFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::disk_attach, &disk_commands::attach>},
+                    needs::its_operator, run<&c::disk_attach, &disk_commands::attach>},
                    {c::kDiskDetachFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::disk_detach, &disk_commands::detach>},
+                    needs::its_operator, run<&c::disk_detach, &disk_commands::detach>},
                    {c::kDiskSetFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::disk_set, &disk_commands::set>},
+                    needs::its_operator, run<&c::disk_set, &disk_commands::set>},
                    {c::kDiskDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::disk_delete, &disk_commands::remove>}},
-      .queries = {{.field = q::kDiskShowFieldNumber, .answer = reply<&q::disk_show, show_one>},
+                    needs::its_operator, run<&c::disk_delete, &disk_commands::remove>}},
+      .queries = {{.field = q::kDiskShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::disk_show, show_one>},
                   {.field = q::kDiskListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
-                              const list_options&) -> std::unique_ptr<listing> {
+                              const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
                          pb::Answer::kDisksFieldNumber, t.vms_and_nodes.loose_disks(),
                          query.disk_list().limit(), query.disk_list().after(),
-                         [](const auto& i) { return i.message->SerializeAsString(); });
+                         [asker = options.of_asker](const auto& i) {
+                           const std::string_view key = i.message->key();
+                           return asker.sees(key.substr(0, key.find('/')))
+                                      ? i.message->SerializeAsString()
+                                      : std::string{};
+                         });
                    }}}};
   return disks;
 }

@@ -10,6 +10,7 @@
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -243,10 +244,10 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
 const noun& file_noun() {
   using c = pb::Command;
   static const noun files{
-      .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, room::not_needed,
+      .commands = {{c::kNodeFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_files, &file_commands::node_files>},
                    {c::kDiskRemoveFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::disk_remove, &file_commands::disk_remove>}}};
+                    needs::operator_of_all, run<&c::disk_remove, &file_commands::disk_remove>}}};
   return files;
 }
 

@@ -13,6 +13,7 @@
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/text.hpp"
@@ -28,6 +29,12 @@ constexpr std::int64_t unused_for_ms = 24 * 3'600'000;  // then nobody uploads t
 constexpr double nearly_as_good = 0.1;                  // of a node's free share
 
 const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
+
+/// Null: there is none that who asks may see.
+const pb::Image* seen(const machine::tables& t, std::string_view name, const rights& asker) {
+  const auto* image = images(t).find(name);
+  return image != nullptr && sees(asker, *image) ? image : nullptr;
+}
 
 std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
   return file.disk() + "-" + std::string{vm};
@@ -80,10 +87,11 @@ std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
   return out;
 }
 
-pb::Image shown(const machine::tables& t, const pb::Image& image) {
+pb::Image shown(const machine::tables& t, const pb::Image& image, const rights& asker) {
   pb::Image out = image;
   for (const auto id : made_of(t.vms_and_nodes, image))
-    if (const auto vm = t.vms_and_nodes.vm(id); vm && out.used_by_size() < users_shown_max)
+    if (const auto vm = t.vms_and_nodes.vm(id);
+        vm && asker.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
       out.add_used_by(vm->spec().tenant() + "/" + vm->spec().name());
   return out;
 }
@@ -118,6 +126,10 @@ bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const 
     refuse(answer, errc::invalid_argument, "image " + quote(image.name()) + name_rule);
     return false;
   }
+  if (level() >= rights_level && !image.tenant().empty() && !is_dns_label(image.tenant())) {
+    refuse(answer, errc::invalid_argument, "tenant " + quote(image.tenant()) + name_rule);
+    return false;
+  }
   const bool sound = image.files_size() > 0 && image.files_size() <= vm_disks_max &&
                      std::ranges::all_of(image.files(), [](const pb::ImageFile& f) {
                        return f.hash().size() == hash_bytes && f.disk_bytes() != 0 &&
@@ -146,7 +158,9 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   const auto same = [](const pb::ImageFile& a, const pb::ImageFile& b) {
     return a.hash() == b.hash() && a.disk() == b.disk();
   };
-  if (old != nullptr && !std::ranges::equal(old->files(), image.files(), same))
+  const bool is_anothers =
+      old != nullptr && level() >= rights_level && tenant_of(*old) != tenant_of(image);
+  if (is_anothers || (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists, "there is an " + label(*old),
                   "choose another name, or `image delete " + image.name() + "` first");
   if (old != nullptr) {  // the same command came twice
@@ -233,7 +247,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 }
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
-  const auto* old = table().find(name);
+  const auto* old = seen(tables, name, tables.of_asker);
   if (old == nullptr) return refuse_unknown(name, answer);
   const bool own_copies = level() >= own_copies_level;
   const auto going = own_copies ? without_shared_files(*old) : *old;
@@ -241,6 +255,9 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
       own_copies ? waiting_for(vms_and_nodes, going) : users_of(vms_and_nodes, going);
   if (!users.empty()) {
     const auto user = vms_and_nodes.vm(*users.begin());
+    if (!tables.of_asker.sees(user->spec().tenant()))
+      return refuse(answer, errc::invalid_state,
+                    label(*old) + " is in use: a VM of another tenant has yet to start from it");
     const auto& first = user->spec().name();
     const auto& tenant = user->spec().tenant();
     const auto whose = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
@@ -332,7 +349,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = vms_and_nodes.vm(tenant, request.vm());
   if (!vm) return no_such_vm(answer, tenant, request.vm());
-  const auto* image = table().find(request.image());
+  const auto* image = seen(tables, request.image(), tables.of_asker);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown(request.image(), answer);
@@ -361,10 +378,10 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   ask_for_removals(vms_and_nodes, lists);
 }
 
-void show(const machine::tables& t, const std::string& name, pb::Answer& out) {
-  const auto* image = images(t).find(name);
+void show(const machine::tables& t, const std::string& name, const rights& asker, pb::Answer& out) {
+  const auto* image = seen(t, name, asker);
   if (image == nullptr) return refuse_unknown(name, out);
-  *out.mutable_images()->add_items() = shown(t, *image);
+  *out.mutable_images()->add_items() = shown(t, *image, asker);
 }
 
 }  // namespace
@@ -372,7 +389,7 @@ void show(const machine::tables& t, const std::string& name, pb::Answer& out) {
 bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, pb::Image& found,
                    pb::Answer& answer) {
   if (spec.image().empty()) return true;
-  const auto* image = coming != nullptr ? coming : images(w.tables).find(spec.image());
+  const auto* image = coming != nullptr ? coming : seen(w.tables, spec.image(), w.tables.of_asker);
   const auto no = [&](errc code, std::string why, std::string hint) {
     refuse(answer, code, std::move(why), std::move(hint));
     return false;
@@ -495,22 +512,27 @@ const noun& image_noun() {
   using c = pb::Command;
   using q = pb::Query;
   static const noun all{
-      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, room::asked,
+      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, room::asked, needs::image_add,
                     run<&c::image_add, &image_commands::add>},
-                   {c::kImageFilesFieldNumber, 1, proposer::node, room::not_needed,
+                   {c::kImageFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::image_files, &image_commands::files>},
                    {c::kImageDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::image_delete, &image_commands::remove>},
+                    needs::image_delete, run<&c::image_delete, &image_commands::remove>},
                    {c::kSnapshotRestoreFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::snapshot_restore, &image_commands::restore>}},
-      .queries = {{.field = q::kImageShowFieldNumber, .answer = reply<&q::image_show, show>},
+                    needs::its_operator, run<&c::snapshot_restore, &image_commands::restore>}},
+      .queries = {{.field = q::kImageShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::image_show, show>},
                   {.field = q::kImageListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
-                              const list_options&) -> std::unique_ptr<listing> {
+                              const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<image_table, pb::ImageItems>>(
                          pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
-                         query.image_list().after(),
-                         [](const auto& i) { return i.message->SerializeAsString(); });
+                         query.image_list().after(), [asker = options.of_asker](const auto& i) {
+                           return sees(asker, *i.message) ? i.message->SerializeAsString()
+                                                          : std::string{};
+                         });
                    }}}};
   return all;
 }

@@ -5,6 +5,7 @@
 #include <new>
 
 #include "messages/byte_limits.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -307,7 +308,7 @@ std::vector<const noun*> key_table::nouns() {
   using c = pb::Command;
   using q = pb::Query;
   static const noun keys{
-      .commands = {{c::kKvPutFieldNumber, 0, proposer::client, room::asked,
+      .commands = {{c::kKvPutFieldNumber, 0, proposer::client, room::asked, needs::the_door,
                     [](const at_work& w, const c& command, applied_result& out) {
                       const auto& p = command.kv_put();
                       put_key(w,
@@ -315,25 +316,29 @@ std::vector<const noun*> key_table::nouns() {
                                p.if_version_set(), p.if_version()},
                               out);
                     }},
-                   {c::kKvCasFieldNumber, 0, proposer::client, room::asked,
+                   {c::kKvCasFieldNumber, 0, proposer::client, room::asked, needs::the_door,
                     [](const at_work& w, const c& command, applied_result& out) {
                       key_commands{w}.cas(command.kv_cas(), *out.answer, out.changed);
                     }},
-                   {c::kKvDeleteFieldNumber, 0, proposer::client, room::not_needed,
+                   {c::kKvDeleteFieldNumber, 0, proposer::client, room::not_needed, needs::the_door,
                     [](const at_work& w, const c& command, applied_result& out) {
                       key_commands{w}.remove(command.kv_delete(), *out.answer, out.changed);
                     }}},
-      .queries = {{.field = q::kKvGetFieldNumber, .answer = reply<&q::kv_get, get>},
+      .queries = {{.field = q::kKvGetFieldNumber,
+                   .needs = needs::the_door,
+                   .answer = reply<&q::kv_get, get>},
                   {.field = q::kKvListFieldNumber,
+                   .needs = needs::the_door,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options&) -> std::unique_ptr<listing> {
                      return std::make_unique<kv_listing>(t.kv.items(), query.kv_list());
                    }}},
-      .names = {
-          {pb::Complete::KEYS,
-           [](const machine::tables& t, const std::string& prefix) -> std::unique_ptr<listing> {
-             return std::make_unique<key_names>(t.kv.items(), prefix);
-           }}}};
+      .names = {{pb::Complete::KEYS,
+                 [](const machine::tables& t, const std::string& prefix,
+                    const rights& asker) -> std::unique_ptr<listing> {
+                   if (!asker.sees(everywhere)) return std::make_unique<name_listing>(prefix);
+                   return std::make_unique<key_names>(t.kv.items(), prefix);
+                 }}}};
   return {&keys};
 }
 

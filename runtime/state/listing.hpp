@@ -20,6 +20,7 @@
 #include "messages/buffer.hpp"
 #include "messages/ids.hpp"
 #include "runtime/state/condition.hpp"
+#include "runtime/state/rights.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::pb {
@@ -54,6 +55,7 @@ struct list_options {
   node_id without_lease;
   std::int64_t since_ms = 0;  // that its lease ended (unix time); 0: not known
   eyes see;                   // what nodes are
+  rights of_asker;            // the machine fills it in, by pb::Query.who
 };
 
 /// Without a majority nothing tells the log that a node's VMs stand still without its lease.

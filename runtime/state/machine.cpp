@@ -10,6 +10,7 @@
 #include "runtime/base/heap.hpp"
 #include "runtime/state/condition.hpp"
 #include "runtime/state/host_view.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/reach.hpp"
@@ -65,6 +66,12 @@ void complete(const inventory& in, pb::Answer& answer) {
   show_conditions({}, answer);
 }
 
+/// For sessions; 0: none. Root is the same on all hosts.
+std::uint64_t hash_of_name(const pb::Who& who) {
+  if (who.name().empty() && who.node() == 0) return 0;
+  return hash_of(object_kind::session, 0, who.name()).low | 1;
+}
+
 std::string without_words(pb::Answer answer) {
   answer.clear_message();
   answer.clear_hint();
@@ -108,23 +115,24 @@ void machine::tables::apply(const entry& e, applied_result& out) {
 }
 
 template <class Run>
-void machine::tables::execute_once(std::string_view client, std::uint64_t seq, const entry& e,
-                                   applied_result& out, Run&& run) {
+void machine::tables::execute_once(std::string_view client, std::uint64_t seq, std::uint64_t asker,
+                                   const entry& e, applied_result& out, Run&& run) {
   pb::Answer& answer = *out.answer;
   if (client.empty()) return run(answer);
   if (client.size() > limits::client_name_max_bytes)
     return refuse(answer, errc::invalid_argument, "the client's name is longer than 255 bytes");
   if (seq == 0) return refuse(answer, errc::invalid_argument, "a client's sequence starts at 1");
   const auto command = level() == 0 ? 0 : fingerprint(e.data.text());
-  const auto known = sessions.look_up(client, seq, command);
+  const auto known = sessions.look_up(client, seq, command, asker);
   switch (known.what) {
     case session_table::verdict::fresh:
       run(answer);
       if (level() < codes_level || answer.error() == 0)
-        sessions.remember(client, seq, applied.value(), answer.SerializeAsString(), command);
+        sessions.remember(client, seq, applied.value(), answer.SerializeAsString(), command, {},
+                          asker);
       else
         sessions.remember(client, seq, applied.value(), without_words(answer), command,
-                          words_of(answer));
+                          words_of(answer), asker);
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));
@@ -151,7 +159,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, c
 
 void machine::tables::execute(const entry& e, applied_result& out) {
   if (const auto one = view_kv_put(e.data)) {
-    execute_once(one->client, one->seq, e, out,
+    execute_once(one->client, one->seq, 0, e, out,
                  [&](pb::Answer&) { put_key(at_work{*this}, *one, out); });
     return;
   }
@@ -159,7 +167,8 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     refuse(*out.answer, errc::internal, "the entry is not a command");
     return;
   }
-  execute_once(scratch.client(), scratch.seq(), e, out,
+  if (level() < rights_level) scratch.clear_who();
+  execute_once(scratch.client(), scratch.seq(), hash_of_name(scratch.who()), e, out,
                [&](pb::Answer&) { dispatch(scratch, out); });
 }
 
@@ -168,6 +177,11 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   const auto* rule = rule_of_command(static_cast<std::uint32_t>(c.op_case()));
   if (rule == nullptr || rule->level > level())
     return refuse(*out.answer, errc::internal, "the entry's command is not known to this version");
+  who = c.who();
+  of_asker = rights_of(who);
+  judge j{who, of_asker};
+  rule->needs(*this, c, j);
+  if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
   rule->run(at_work{*this}, c, out);
 }
 
@@ -293,7 +307,9 @@ void machine::tables::whole_list(const pb::Query& query, pb::Answer& out) const 
 }
 
 std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
-                                               const list_options& options) const {
+                                               const list_options& asked) const {
+  auto options = asked;
+  options.of_asker = rights_of(query.who());
   if (!query.has_complete()) {
     const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
     return rule == nullptr || rule->list == nullptr ? nullptr : rule->list(*this, query, options);
@@ -301,7 +317,7 @@ std::unique_ptr<listing> machine::tables::list(const pb::Query& query,
   const auto* rule = rule_of_names(static_cast<std::uint32_t>(query.complete().what()));
   // Of what a newer version knows there is nothing here.
   return rule == nullptr ? std::make_unique<name_listing>(std::string{})
-                         : rule->list(*this, query.complete().prefix());
+                         : rule->list(*this, query.complete().prefix(), options.of_asker);
 }
 
 // ---------------------------------------------------------------- machine

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,7 +40,8 @@ class Vm;
 
 namespace blixard::state {
 
-struct host_view;  // host_view.hpp
+struct host_view;    // host_view.hpp
+struct rights_view;  // rights_view.hpp
 
 /// What one entry changed, so that nobody has to look through the state for it. Of tables that are
 /// not named here a copy says whether they have changed since: it is another one.
@@ -73,6 +75,7 @@ using byte_sink = std::function<bool(std::span<const std::byte>)>;
 struct snapshot_context {
   blixard::cluster_id cluster;
   conf_state conf;
+  bool is_backup = false;  // it will lie on other people's disks: without the cluster's authorities
 };
 
 /// How a state becomes the beginning of another cluster.
@@ -146,6 +149,19 @@ class machine {
   [[nodiscard]] std::unique_ptr<listing> list(const pb::Query& query,
                                               const list_options& options = {}) const;
 
+  struct tables;  // internal
+  /// Why who asks (pb::Query.who) gets no answer; nothing: it may have one. answer() and list() do
+  /// not ask this, but leave out what it may not see. `needs`: of a query that others answer.
+  [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query) const;
+  [[nodiscard]] std::optional<error> refusal_of(const pb::Query& query,
+                                                void (&needs)(const tables&, const pb::Query&,
+                                                              judge&)) const;
+  [[nodiscard]] rights rights_of(const pb::Who& who) const;
+  /// Who is known, as it is now; any thread may read it. O(1).
+  [[nodiscard]] rights_view for_doors() const;
+  /// Another one whenever names, tokens or authorities are others.
+  [[nodiscard]] hash128 rights_stamp() const noexcept;
+
   /// The inventory as it is now; the same pointer until one of its versions moves.
   [[nodiscard]] std::shared_ptr<const state::inventory> inventory() const;
 
@@ -201,10 +217,11 @@ class machine {
   /// or do not add up to their digest; errc::unsupported: a newer format) the state is unchanged.
   tl::expected<snapshot_context, error> load(std::span<const std::byte> bytes);
 
-  struct tables;  // internal
-
  private:
   std::unique_ptr<tables> t_;
 };
+
+/// Tells the judge what a query takes (needs.hpp).
+using query_needs = void (&)(const machine::tables&, const pb::Query&, judge&);
 
 }  // namespace blixard::state

@@ -129,7 +129,7 @@ class named_table {
 template <class Table, class Items>
 class named_listing final : public pieces {
  public:
-  using show = std::function<std::string(const typename Table::item&)>;  // encoded
+  using show = std::function<std::string(const typename Table::item&)>;  // encoded; empty: left out
 
   named_listing(int result, const Table& table, std::uint32_t limit, std::string after, show shown)
       : pieces(result, items_of(limit)),
@@ -148,6 +148,7 @@ class named_listing final : public pieces {
         return false;
       }
       const auto encoded = shown_(i);
+      if (encoded.empty()) return true;
       if (!has_room(encoded.size())) {
         out().add_varint(Items::kTruncatedFieldNumber, 1);
         out().add(Items::kNextFieldNumber, last_);

@@ -11,6 +11,7 @@
 #include "runtime/base/ipv6.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -22,6 +23,7 @@ constexpr std::size_t networks_max = 1000;
 constexpr int nics_max = 8;
 constexpr int servers_max = 8;
 constexpr int reserved_max = 100;
+constexpr int tenants_max = 1000;
 constexpr std::size_t link_name_max_bytes = 15;
 constexpr unsigned smallest_prefix = 8;
 constexpr unsigned largest_prefix = 29;
@@ -97,6 +99,12 @@ bool is_well_formed(const at_work& w, const pb::Network& n, pb::Answer& answer) 
     return false;
   };
   if (!is_dns_label(n.name())) return no(network_label(n.name()) + name_rule);
+  if (w.level() >= rights_level && n.tenants_size() > tenants_max)
+    return no("a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
+              "--tenant '*' opens it to all");
+  for (const auto& tenant : n.tenants())
+    if (w.level() >= rights_level && tenant != everywhere && !is_dns_label(tenant))
+      return no("tenant " + quote(tenant) + name_rule);
   if (!n.subnet6().empty() && n.name() != default_network)
     return no("IPv6 addresses are those of the cluster's own range");
   if (n.subnet().empty() == n.bridge().empty())
@@ -215,6 +223,10 @@ void set(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
       case pb::Network::kReservedFieldNumber:
         *now.mutable_reserved() = wanted.reserved();
         break;
+      case pb::Network::kTenantsFieldNumber:
+        *now.mutable_tenants() = wanted.tenants();
+        if (w.level() >= rights_level) break;
+        [[fallthrough]];
       default:
         return refuse(answer, errc::invalid_argument,
                       w.worded("this setting of a network cannot be changed",
@@ -247,17 +259,20 @@ void remove(const at_work& w, const std::string& name, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-void show(const machine::tables& t, const std::string& name, pb::Answer& out) {
-  const auto network = find(t, name);
+void show(const machine::tables& t, const std::string& name, const rights& asker, pb::Answer& out) {
+  auto network = find(t, name);
+  if (network) network = as_seen(asker, *network);
   if (!network) return refuse_unknown(name, out);
   *out.mutable_networks()->add_items() = with_use(t.vms_and_nodes, *network);
 }
 
 std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
-                              const list_options& /*options*/) {
+                              const list_options& options) {
   network_table shown;
-  all_networks(t).items().for_each(
-      [&](const network_table::item& i) { shown.put(with_use(t.vms_and_nodes, *i.message)); });
+  all_networks(t).items().for_each([&](const network_table::item& i) {
+    if (const auto seen = as_seen(options.of_asker, *i.message))
+      shown.put(with_use(t.vms_and_nodes, *seen));
+  });
   return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
       pb::Answer::kNetworksFieldNumber, shown, query.network_list().limit(),
       query.network_list().after(), [](const auto& i) { return i.message->SerializeAsString(); });
@@ -282,6 +297,7 @@ class nic_maker : at_work {
   }
   [[nodiscard]] std::string owner(vm_id id) const {
     const auto vm = vms_and_nodes.vm(id);
+    if (vm && !tables.of_asker.sees(vm->spec().tenant())) return "a VM of another tenant";
     return "VM " + quote(vm ? vm->spec().name() : std::string{});
   }
   /// On a network that it stays on a VM keeps what it has, unless it wants another address.
@@ -575,13 +591,15 @@ const noun& network_noun() {
   using q = pb::Query;
   static const noun all{
       .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, room::asked,
-                    run<&c::network_create, create>},
+                    needs::admin_of_all, run<&c::network_create, create>},
                    {c::kNetworkSetFieldNumber, 1, proposer::client, room::asked,
-                    run<&c::network_set, set>},
+                    needs::admin_of_all, run<&c::network_set, set>},
                    {c::kNetworkDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::network_delete, remove>}},
-      .queries = {{.field = q::kNetworkShowFieldNumber, .answer = reply<&q::network_show, show>},
-                  {.field = q::kNetworkListFieldNumber, .list = list}}};
+                    needs::admin_of_all, run<&c::network_delete, remove>}},
+      .queries = {{.field = q::kNetworkShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::network_show, show>},
+                  {.field = q::kNetworkListFieldNumber, .needs = needs::any_role, .list = list}}};
   return all;
 }
 

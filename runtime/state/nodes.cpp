@@ -15,6 +15,7 @@
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/state/reasons.hpp"
@@ -412,13 +413,15 @@ void node_commands::learn_address(const pb::ConfChange& change) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::NodeRef& q, pb::Answer& out) {
+void show_one(const machine::tables& t, const pb::NodeRef& q, const rights& asker,
+              pb::Answer& out) {
   const auto* n = t.vms_and_nodes.inventory().find(node_id{q.id()});
   if (n == nullptr)
     return refuse(out, errc::not_found, "there is no node " + std::to_string(q.id()),
                   "see `node list`");
   auto& shown = *out.mutable_nodes()->add_nodes();
   write_node(*n, shown);
+  leave_out_files(asker, shown);
   // Copies are not set aside. The node leaves them out, once it knows.
   const auto is_copy = [&](const pb::KeptFiles& files) {
     const auto vm = t.vms_and_nodes.owner_of(files.id());
@@ -434,11 +437,12 @@ void show_one(const machine::tables& t, const pb::NodeRef& q, pb::Answer& out) {
 
 class node_listing final : public pieces {
  public:
-  node_listing(const node_tree& nodes, pb::NodeList q, eyes see)
+  node_listing(const node_tree& nodes, pb::NodeList q, const list_options& options)
       : pieces(pb::Answer::kNodesFieldNumber, items_of(q.limit())),
         nodes_(nodes),
         q_(std::move(q)),
-        see_(std::move(see)),
+        see_(options.see),
+        asker_(options.of_asker),
         from_(q_.after() + (q_.after() != 0 ? 1 : 0)) {}
 
   bool go_on() override {
@@ -477,6 +481,7 @@ class node_listing final : public pieces {
       return;
     }
     write_node(n, shown_);
+    leave_out_files(asker_, shown_);
     name_troubles(shown_);
     const auto what = condition_of(*n.facts, see_ ? see_(n.id) : node_sight{});
     shown_.set_condition(std::string{to_string(what)});
@@ -485,6 +490,7 @@ class node_listing final : public pieces {
   const node_tree nodes_;
   const pb::NodeList q_;
   const eyes see_;
+  const rights asker_;
   std::uint64_t from_;
   std::uint64_t last_ = 0;
   pb::Node shown_;  // scratch
@@ -556,31 +562,34 @@ const noun& node_noun() {
   using c = pb::Command;
   using q = pb::Query;
   static const noun nodes{
-      .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, room::not_needed,
+      .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_register, &node_commands::enroll>},
-                   {c::kNodeDownFieldNumber, 0, proposer::node, room::not_needed,
+                   {c::kNodeDownFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     [](const at_work& w, const c& command, applied_result& out) {
                       if (command.node_down().node() != 0 || !former_nodes_ended(w, out))
                         node_commands{w}.down(command.node_down(), *out.answer);
                     }},
                    {c::kNodeCordonFieldNumber, 0, proposer::client, room::not_needed,
-                    run<&c::node_cordon, &node_commands::cordon>},
-                   {c::kNodeDiskFieldNumber, 0, proposer::node, room::not_needed,
+                    needs::operator_of_all, run<&c::node_cordon, &node_commands::cordon>},
+                   {c::kNodeDiskFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_disk, &node_commands::disk>},
-                   {c::kNodeLeaseFieldNumber, 1, proposer::node, room::not_needed,
+                   {c::kNodeLeaseFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
                     run<&c::node_lease, &node_commands::lease>}},
-      .queries = {{.field = q::kNodeShowFieldNumber, .answer = reply<&q::node_show, show_one>},
+      .queries = {{.field = q::kNodeShowFieldNumber,
+                   .needs = needs::any_role_or_itself,
+                   .answer = reply_as_seen<&q::node_show, show_one>},
                   {.field = q::kNodeListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<node_listing>(t.vms_and_nodes.inventory().nodes,
-                                                           query.node_list(), options.see);
+                                                           query.node_list(), options);
                    }}},
-      .names = {
-          {pb::Complete::NODES,
-           [](const machine::tables& t, const std::string& prefix) -> std::unique_ptr<listing> {
-             return std::make_unique<node_names>(t.vms_and_nodes.inventory().nodes, prefix);
-           }}}};
+      .names = {{pb::Complete::NODES,
+                 [](const machine::tables& t, const std::string& prefix,
+                    const rights&) -> std::unique_ptr<listing> {
+                   return std::make_unique<node_names>(t.vms_and_nodes.inventory().nodes, prefix);
+                 }}}};
   return nodes;
 }
 

@@ -16,12 +16,18 @@ const noun& settings_noun();
 const noun& image_noun();
 const noun& network_noun();
 const noun& rule_noun();
+const noun& access_noun();
+const noun& token_noun();
+const noun& host_noun();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_noun>;
 using image_table = named_table<pb::Image, &pb::Image::name, image_noun>;
 using network_table = named_table<pb::Network, &pb::Network::name, network_noun>;
 using rule_table = named_table<pb::Rule, &pb::Rule::name, rule_noun>;
+using access_table = named_table<pb::Access, &pb::Access::name, access_noun>;
+using token_table = named_table<pb::Token, &pb::Token::id, token_noun>;
+using authority_table = named_table<pb::Authority, &pb::Authority::name, host_noun>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -31,7 +37,10 @@ using all_tables = std::tuple<  //
     settings_table,             //
     image_table,                //
     network_table,              //
-    rule_table>;
+    rule_table,                 //
+    access_table,               //
+    token_table,                //
+    authority_table>;
 
 /// What hosts carry out beside VMs and nodes: each has a copy of these tables, a new one whenever
 /// one of them has changed (host_view.hpp).

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "runtime/base/names.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -95,9 +96,10 @@ pb::Quota with_use(const tenant_tree& tenants, const pb::Quota& quota) {
   return out;
 }
 
-void show(const machine::tables& t, const std::string& tenant, pb::Answer& out) {
+void show(const machine::tables& t, const std::string& tenant, const rights& asker,
+          pb::Answer& out) {
   const auto* quota = quotas(t).find(tenant);
-  if (quota == nullptr)
+  if (quota == nullptr || !asker.sees(tenant))
     return refuse(out, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "`quota set " + tenant + " --vms 50` gives it one");
   *out.mutable_quotas()->add_items() = with_use(t.vms_and_nodes.tenants(), *quota);
@@ -110,17 +112,22 @@ const noun& quota_noun() {
   using q = pb::Query;
   static const noun quotas_and_use{
       .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::quota_set, set>},
+                    needs::admin_of_all, run<&c::quota_set, set>},
                    {c::kQuotaDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::quota_delete, remove>}},
-      .queries = {{.field = q::kQuotaShowFieldNumber, .answer = reply<&q::quota_show, show>},
+                    needs::admin_of_all, run<&c::quota_delete, remove>}},
+      .queries = {{.field = q::kQuotaShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::quota_show, show>},
                   {.field = q::kQuotaListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
-                              const list_options&) -> std::unique_ptr<listing> {
+                              const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<quota_table, pb::QuotaItems>>(
                          pb::Answer::kQuotasFieldNumber, quotas(t), query.quota_list().limit(),
                          query.quota_list().after(),
-                         [tenants = t.vms_and_nodes.tenants()](const auto& i) {
+                         [tenants = t.vms_and_nodes.tenants(),
+                          asker = options.of_asker](const auto& i) {
+                           if (!asker.sees(i.message->tenant())) return std::string{};
                            return with_use(tenants, *i.message).SerializeAsString();
                          });
                    }}},

@@ -6,6 +6,7 @@
 
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/state/spec.hpp"
@@ -44,7 +45,8 @@ bool is_well_formed(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
     if (!is_dns_label(*name)) return no(quote(*name) + name_rule);
   auto network = bridge_itself(r.network());
   if (!network) network = network_of(w.tables, r.network());
-  if (!network) return no("there is no network " + quote(r.network()), "see `network list`");
+  if (!network || !as_seen(w.tables.of_asker, *network))
+    return no("there is no network " + quote(r.network()), "see `network list`");
   if (!network->bridge().empty())
     return no("network " + quote(r.network()) +
                   w.worded(" is a bridge to your LAN, where rules do not apply",
@@ -88,8 +90,10 @@ void create(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
 }
 
 void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) {
-  if (!std::get<rule_table>(w.tables.all).erase(name))
+  const auto* rule = rules(w.tables).find(name);
+  if (rule == nullptr || !w.tables.of_asker.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
+  std::get<rule_table>(w.tables.all).erase(name);
   answer.mutable_done();
 }
 
@@ -230,17 +234,23 @@ const noun& rule_noun() {
   using q = pb::Query;
   static const noun all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, room::asked,
-                    run<&c::rule_create, create>},
+                    needs::its_operator, run<&c::rule_create, create>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    run<&c::rule_delete, remove_rule>}},
-      .queries = {{.field = q::kVmReachFieldNumber, .answer = reply<&q::vm_reach, explain>},
+                    needs::rule_delete, run<&c::rule_delete, remove_rule>}},
+      .queries = {{.field = q::kVmReachFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply<&q::vm_reach, explain>},
                   {.field = q::kRuleListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
-                              const list_options&) -> std::unique_ptr<listing> {
+                              const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
                          pb::Answer::kRulesFieldNumber, rules(t), query.rule_list().limit(),
-                         query.rule_list().after(),
-                         [](const auto& i) { return i.message->SerializeAsString(); });
+                         query.rule_list().after(), [asker = options.of_asker](const auto& i) {
+                           return asker.sees(i.message->to_tenant())
+                                      ? i.message->SerializeAsString()
+                                      : std::string{};
+                         });
                    }}}};
   return all;
 }

@@ -62,7 +62,7 @@ std::uint64_t fingerprint(std::string_view command) {
   };
   for_each_field(command, [&](int field, std::string_view bytes) {
     if (field == pb::Command::kClientFieldNumber || field == pb::Command::kSeqFieldNumber ||
-        field == pb::Command::kTimeMsFieldNumber)
+        field == pb::Command::kTimeMsFieldNumber || field == pb::Command::kWhoFieldNumber)
       return;
     if (field != pb::Command::kVmCreateFieldNumber) return add(field, bytes);
     for_each_field(inside(bytes), [&](int part, std::string_view value) {
@@ -87,6 +87,7 @@ hash128 session_table::hash(const session_result& r) {
   hash128 h = hash_of(object_kind::result, r.seq, *r.client, *r.answer);
   h += hash_of(object_kind::result, r.index, *r.client, as_bytes(r.seq));
   if (r.command != 0) h += hash_of(object_kind::result, r.index, as_bytes(r.command));
+  if (r.who != 0) h += hash_of(object_kind::session, r.index, as_bytes(r.who));
   return h;
 }
 
@@ -95,7 +96,7 @@ hash128 session_table::hash(const former_client& c) {
 }
 
 session_table::looked_up session_table::look_up(std::string_view client, std::uint64_t seq,
-                                                std::uint64_t command) const {
+                                                std::uint64_t command, std::uint64_t who) const {
   const session* s = clients_.find(client);
   if (s == nullptr) {
     const auto* former = former_.empty() ? nullptr : former_.find(name_of(client));
@@ -103,7 +104,8 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
     return {verdict::forgotten, nullptr, nullptr, former->seq};
   }
   if (const auto* r = results_.find(result_order::probe{client, seq})) {
-    const bool same = command == 0 || r->command == 0 || command == r->command;
+    const auto agree = [](std::uint64_t a, std::uint64_t b) { return a == 0 || b == 0 || a == b; };
+    const bool same = agree(command, r->command) && agree(who, r->who);
     return {same ? verdict::repeated : verdict::another, r->answer, r->words, s->floor};
   }
   if (seq <= s->floor) return {verdict::forgotten, nullptr, nullptr, s->floor};
@@ -111,7 +113,8 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
 }
 
 void session_table::remember(std::string_view client, std::uint64_t seq, std::uint64_t index,
-                             std::string answer, std::uint64_t command, std::string words) {
+                             std::string answer, std::uint64_t command, std::string words,
+                             std::uint64_t who) {
   session now;
   if (const session* known = clients_.find(client)) {
     now = *known;
@@ -133,7 +136,8 @@ void session_table::remember(std::string_view client, std::uint64_t seq, std::ui
 
   session_result r{now.client, seq,
                    index,      std::make_shared<const std::string>(std::move(answer)),
-                   command,    shared(std::move(words))};
+                   command,    shared(std::move(words)),
+                   who};
   sum_ += hash(r);
   answer_bytes_ += r.answer->size();
   results_by_age_.emplace(index, aged_result{now.client, seq});
@@ -243,15 +247,21 @@ bool session_table::restore_session(std::string_view client, std::uint64_t floor
   return true;
 }
 
-bool session_table::restore_result(std::string_view client, std::uint64_t seq, std::uint64_t index,
-                                   std::string answer, std::uint64_t command, std::string words) {
+bool session_table::restore_result(const pb::SessionState& stored) {
+  const std::string_view client = stored.client();
+  const auto seq = stored.seq();
   const session* known = clients_.find(client);
   if (known == nullptr || results_.find(result_order::probe{client, seq}) != nullptr) return false;
   session s = *known;
-  if (!results_by_age_.emplace(index, aged_result{s.client, seq}).second) return false;
-  session_result r{s.client, seq,
-                   index,    std::make_shared<const std::string>(std::move(answer)),
-                   command,  shared(std::move(words))};
+  if (!results_by_age_.emplace(stored.last_index(), aged_result{s.client, seq}).second)
+    return false;
+  session_result r{s.client,
+                   seq,
+                   stored.last_index(),
+                   std::make_shared<const std::string>(stored.answer()),
+                   stored.command(),
+                   shared(stored.words()),
+                   stored.who()};
   sum_ += hash(r);
   answer_bytes_ += r.answer->size();
   results_.put(std::move(r));
@@ -280,6 +290,7 @@ void session_copy::write(record_writer& out) const {
     r.set_answer(*s.answer);
     r.set_last_index(s.index);
     r.set_command(s.command);
+    r.set_who(s.who);
     if (s.words) r.set_words(*s.words);
     return out.add(record);
   });
@@ -309,8 +320,7 @@ restored session_table::restore(const pb::SnapshotRecord& record) {
   pb::Answer answer;  // it is parsed when the command is repeated: it has to be one
   if (!answer.ParseFromString(s.answer())) return restored::contradicts;
   if (!answer.MergeFromString(s.words())) return restored::contradicts;
-  return as(
-      restore_result(s.client(), s.seq(), s.last_index(), s.answer(), s.command(), s.words()));
+  return as(restore_result(s));
 }
 
 hash128 session_table::sum_from_scratch() const {

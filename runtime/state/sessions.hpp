@@ -58,6 +58,7 @@ struct session_result {
   std::shared_ptr<const std::string> answer;  // encoded pb::Answer
   std::uint64_t command = 0;                  // fingerprint of what was asked; 0: not known
   std::shared_ptr<const std::string> words;   // an encoded pb::Answer with its texts; null: none
+  std::uint64_t who = 0;                      // hash of the name that asked; 0: not known
 };
 
 /// What stays of a client that was forgotten.
@@ -74,7 +75,7 @@ struct former_order {
 };
 
 /// What makes two commands of one client the same: a hash of an entry's fields without its time and
-/// without what the leader adds to it, which a repetition may bring along differently. Never 0.
+/// without what nodes add to it, which a repetition may bring along differently. Never 0.
 [[nodiscard]] std::uint64_t fingerprint(std::string_view command);
 
 struct session_order {
@@ -132,13 +133,14 @@ class session_table {
     std::uint64_t floor = 0;                    // of forgotten
   };
   /// What is known of a command before it is executed. `command`: its fingerprint; 0: not known.
+  /// `who`: as session_result's; that of another name is another command.
   [[nodiscard]] looked_up look_up(std::string_view client, std::uint64_t seq,
-                                  std::uint64_t command = 0) const;
+                                  std::uint64_t command = 0, std::uint64_t who = 0) const;
 
   /// Remembers the answer of a fresh command and forgets the oldest beyond the bounds; without a
   /// fingerprint, whole. `words` are no part of the state: members may have different ones.
   void remember(std::string_view client, std::uint64_t seq, std::uint64_t index, std::string answer,
-                std::uint64_t command = 0, std::string words = {});
+                std::uint64_t command = 0, std::string words = {}, std::uint64_t who = 0);
   /// A repeated or forgotten command of the client: it counts as recently used.
   void touch(std::string_view client, std::uint64_t index);
 
@@ -159,8 +161,7 @@ class session_table {
 
  private:
   bool restore_session(std::string_view client, std::uint64_t floor, std::uint64_t last_index);
-  bool restore_result(std::string_view client, std::uint64_t seq, std::uint64_t index,
-                      std::string answer, std::uint64_t command = 0, std::string words = {});
+  bool restore_result(const pb::SessionState& stored);
   bool restore_former(const former_client& c);
   [[nodiscard]] static hash128 hash(const session& s);
   [[nodiscard]] static hash128 hash(const session_result& r);

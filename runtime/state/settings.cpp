@@ -4,6 +4,7 @@
 #include "messages/failover.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/machine.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 
@@ -56,7 +57,9 @@ void set(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
+  const auto highest_host = now.highest_host();
   now.MergeFrom(wanted);
+  if (w.level() >= rights_level) now.set_highest_host(highest_host);
   now.set_name(the_cluster.data(), the_cluster.size());
   table.put(std::move(now));
   if (wanted.has_failover_after_seconds()) lengthen_leases(w);
@@ -87,8 +90,9 @@ std::uint32_t machine::voters_wanted() const {
 
 const noun& settings_noun() {
   using c = pb::Command;
-  static const noun settings{.commands = {{c::kClusterSetFieldNumber, 1, proposer::client,
-                                           room::not_needed, run<&c::cluster_set, set>}}};
+  static const noun settings{
+      .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::admin_of_all, run<&c::cluster_set, set>}}};
   return settings;
 }
 

@@ -78,12 +78,16 @@ enum class room : std::uint8_t {
   not_needed  // it stores no such thing, or so little that a number is limit enough
 };
 
+/// Tells the judge what it takes (needs.hpp). References: no rule can be written without one.
+using command_needs = void (&)(const machine::tables&, const pb::Command&, judge&);
+
 /// In an order in which none can be left out.
 struct command_rule {
   int field;            // of pb::Command
   std::uint32_t level;  // of the cluster, from which on all members know it (level.hpp)
   proposer from;
   state::room room;
+  command_needs needs;
   /// Fills in the answer and changes the tables; one that refuses changes nothing.
   void (*run)(const at_work&, const pb::Command&, applied_result&);
 };
@@ -91,6 +95,7 @@ struct command_rule {
 /// A query is answered at once, or by a listing where the answer may be long.
 struct query_rule {
   int field;  // of pb::Query
+  query_needs needs;
   void (*answer)(const machine::tables&, const pb::Query&, pb::Answer&) = nullptr;
   std::unique_ptr<listing> (*list)(const machine::tables&, const pb::Query&,
                                    const list_options&) = nullptr;
@@ -99,7 +104,8 @@ struct query_rule {
 /// Names for completion.
 struct names_rule {
   int what;  // pb::Complete::What
-  std::unique_ptr<listing> (*list)(const machine::tables&, const std::string& prefix);
+  std::unique_ptr<listing> (*list)(const machine::tables&, const std::string& prefix,
+                                   const rights& of_asker);
 };
 
 /// What somebody is about to get: a VM, a disk.

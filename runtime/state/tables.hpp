@@ -24,6 +24,8 @@ struct machine::tables {
   log_index applied;
   blixard::term applied_term;
   std::int64_t time_ms = 0;  // of the command that is being applied
+  pb::Who who;               // of that one
+  rights of_asker;           // the same
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
@@ -36,7 +38,7 @@ struct machine::tables {
   void answer(const pb::Query& query, pb::Answer& out) const;
   /// Null where the query has a short answer.
   [[nodiscard]] std::unique_ptr<listing> list(const pb::Query& query,
-                                              const list_options& options) const;
+                                              const list_options& asked) const;
   [[nodiscard]] hash128 digest() const;
   [[nodiscard]] hash128 digest_from_scratch() const;
   /// What clients have stored: keys, VMs, ...
@@ -46,14 +48,17 @@ struct machine::tables {
   /// Which rules hold: what apply does otherwise than the released program of level 0 asks this.
   [[nodiscard]] std::uint32_t level() const noexcept { return vms_and_nodes.inventory().level; }
 
+  // --- access.cpp
+  [[nodiscard]] rights rights_of(const pb::Who& asker) const;
+
   // --- snapshot.cpp
   [[nodiscard]] snapshot_view view() const;
 
  private:
   void execute(const entry& e, applied_result& out);
   template <class Run>  // void(pb::Answer&)
-  void execute_once(std::string_view client, std::uint64_t seq, const entry& e, applied_result& out,
-                    Run&& run);
+  void execute_once(std::string_view client, std::uint64_t seq, std::uint64_t asker, const entry& e,
+                    applied_result& out, Run&& run);
   void dispatch(const pb::Command& command, applied_result& out);
   [[nodiscard]] hash128 counters_hash() const;
   void whole_list(const pb::Query& query, pb::Answer& out) const;
@@ -103,6 +108,12 @@ void run(const at_work& w, const pb::Command& command, applied_result& out) {
 template <auto Part, auto What>
 void reply(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
   What(t, (query.*Part)(), out);
+}
+
+/// The same for an answer that leaves out what who asks may not see.
+template <auto Part, auto What>
+void reply_as_seen(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
+  What(t, (query.*Part)(), t.rights_of(query.who()), out);
 }
 
 /// The hot command, from the entry's own bytes.

@@ -6,6 +6,7 @@
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
@@ -268,7 +269,7 @@ void report_taker::take(const pb::VmReport& report, pb::Answer& answer) {
 const noun& report_noun() {
   using c = pb::Command;
   static const noun reports{
-      .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed,
+      .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::vm_report, &report_taker::take>}}};
   return reports;
 }

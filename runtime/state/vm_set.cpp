@@ -23,6 +23,7 @@
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
@@ -388,7 +389,7 @@ void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_op
 const noun& set_noun() {
   using c = pb::Command;
   static const noun setting{.commands = {{c::kVmSetFieldNumber, 1, proposer::client, room::asked,
-                                          run<&c::vm_set, &vm_setter::set>}}};
+                                          needs::vm_set, run<&c::vm_set, &vm_setter::set>}}};
   return setting;
 }
 

@@ -15,6 +15,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/images.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/pieces.hpp"
@@ -413,11 +414,12 @@ void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::VmRef& q, pb::Answer& out) {
+void show_one(const machine::tables& t, const pb::VmRef& q, const rights& asker, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
   *out.mutable_vm() = *vm;
+  if (!asker.changes(tenant)) leave_out_secrets(*out.mutable_vm());
 }
 
 void explain(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
@@ -471,7 +473,7 @@ class vm_listing final : public pieces {
         more = true;
         return false;
       }
-      return add(vm);
+      return !options_.of_asker.sees(spec.tenant()) || add(vm);
     });
     return more;
   }
@@ -521,11 +523,14 @@ class vm_listing final : public pieces {
       return false;
     return satisfies(vm.spec().labels(), q_.labels());
   }
-  /// Without its events: `vm show` has them. A copy of the VM is made only where it has a reason.
+  /// Without its events: `vm show` has them. A copy of the VM is made only where it has a reason,
+  /// or what is not for who asks.
   void encode(const pb::Vm& vm) {
     encoded_.clear();
-    if (words::has_reasons(vm)) {
+    const bool shows_less = has_secrets(vm) && !options_.of_asker.changes(vm.spec().tenant());
+    if (shows_less || words::has_reasons(vm)) {
       worded_ = vm;
+      if (shows_less) leave_out_secrets(worded_);
       worded_.clear_events();
       words::put_words(worded_, nodes_);
       worded_.AppendToString(&encoded_);
@@ -560,8 +565,8 @@ class vm_listing final : public pieces {
 /// Names of all tenants: in each, from the first that begins so to the last.
 class vm_names final : public name_listing {
  public:
-  vm_names(const vm_name_tree& names, const std::string& prefix)
-      : name_listing(prefix), names_(names) {}
+  vm_names(const vm_name_tree& names, const std::string& prefix, rights asker)
+      : name_listing(prefix), names_(names), asker_(std::move(asker)) {}
 
   bool go_on() override {
     begin_step();
@@ -571,7 +576,7 @@ class vm_names final : public name_listing {
         next = &vm->spec();
         if (!is_in_range(*next) || !may_look()) return false;
         next = nullptr;
-        return offer(vm->spec().name());
+        return !asker_.sees(vm->spec().tenant()) || offer(vm->spec().name());
       });
       if (next == nullptr) return false;
       const bool in_range = is_in_range(*next);
@@ -594,6 +599,7 @@ class vm_names final : public name_listing {
   }
 
   const vm_name_tree names_;
+  const rights asker_;
   std::string tenant_, name_;  // where the search goes on
 };
 
@@ -654,26 +660,31 @@ const noun& vm_noun() {
   using c = pb::Command;
   using q = pb::Query;
   static const noun vms{
-      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, room::asked,
+      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, room::asked, needs::vm_create,
                     run<&c::vm_create, &vm_commands::create>},
                    {c::kVmCheckFieldNumber, restored_level, proposer::client, room::not_needed,
-                    run<&c::vm_check, check_vm>},
+                    needs::vm_create, run<&c::vm_check, check_vm>},
                    {c::kVmActionFieldNumber, 0, proposer::client, room::not_needed,
-                    run<&c::vm_action, &vm_commands::act>},
-                   {c::kVmPlaceFieldNumber, 0, proposer::node, room::not_needed,
+                    needs::its_operator, run<&c::vm_action, &vm_commands::act>},
+                   {c::kVmPlaceFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::vm_place, &vm_commands::place>}},
-      .queries = {{.field = q::kVmShowFieldNumber, .answer = reply<&q::vm_show, show_one>},
-                  {.field = q::kVmExplainFieldNumber, .answer = reply<&q::vm_explain, explain>},
+      .queries = {{.field = q::kVmShowFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply_as_seen<&q::vm_show, show_one>},
+                  {.field = q::kVmExplainFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply<&q::vm_explain, explain>},
                   {.field = q::kVmListFieldNumber,
+                   .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<vm_listing>(t.vms_and_nodes, query.vm_list(), options);
                    }}},
-      .names = {
-          {pb::Complete::VMS,
-           [](const machine::tables& t, const std::string& prefix) -> std::unique_ptr<listing> {
-             return std::make_unique<vm_names>(t.vms_and_nodes.names(), prefix);
-           }}}};
+      .names = {{pb::Complete::VMS,
+                 [](const machine::tables& t, const std::string& prefix,
+                    const rights& asker) -> std::unique_ptr<listing> {
+                   return std::make_unique<vm_names>(t.vms_and_nodes.names(), prefix, asker);
+                 }}}};
   return vms;
 }
 
