@@ -24,12 +24,14 @@ class bridge final : public net::transport_handler {
       : to_(to), on_disk_(std::move(on_disk)), on_end_(std::move(on_end)) {}
 
   void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
-    post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}});
+    post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}, from.shown});
   }
   void on_stream(const net::connection_info& c, std::unique_ptr<net::byte_stream> s) override {
     if (on_disk_) on_disk_(c.node, std::move(s));
   }
   void on_connected(const net::connection_info& c) override {
+    // Who has no certificate may have nothing at all, and is not to keep a place by saying nothing.
+    if (c.shown && !c.shown->holder) post(to_.router, inbound{c.id, c.node, {}, c.shown});
     if (c.node && c.outgoing)
       spdlog::log(level_of(c), "connected to node {}{}", c.node.value(), name_of(c.chan));
   }

@@ -44,6 +44,9 @@ struct inventory;
 class machine;
 class ranking;
 }  // namespace blixard::state
+namespace blixard::net {
+struct proof;
+}
 namespace blixard::cache {
 class plan_job;
 }
@@ -81,6 +84,7 @@ struct inbound {
   connection_id connection;
   node_id peer;  // 0: a client
   pooled_vector<frame_ptr> frames;
+  std::shared_ptr<const net::proof> shown;  // null: without TLS
 };
 struct connection_closed {
   connection_id connection;

@@ -7,6 +7,7 @@
 #include "actors/vital.hpp"
 #include "runtime/images/piece.hpp"
 #include "runtime/net/loop.hpp"
+#include "runtime/state/rights_view.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -45,6 +46,16 @@ void image_manager::answer(const local_query& q) {
   if (q.from.is_late(net::monotonic_ns())) return;
   pb::Query query;
   CHECK(parse(query, q.query->body()));  // it was when it came
+  const auto known = facts_.rights.load();
+  const auto has = known ? known->of(query.who()) : state::rights{};
+  if (!stock_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
+    const auto why = make_error(
+        errc::permission_denied,
+        state::name_of(query.who()) + " is no operator of the tenant that this work is for",
+        "see `whoami`");
+    send(to_.router, answers{{{q.from, error_answer(q.from.request, why, facts_.self)}}});
+    return;
+  }
   if (query.has_file_read()) {
     const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::piece_bytes);
     auto piece = stock_.read(query.file_read(), pieces_.acquire(images::piece_head_max + bytes));

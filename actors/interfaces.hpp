@@ -169,4 +169,13 @@ using images_actor = caf::typed_actor<
     // Looks what the cluster knows of images by now.
     caf::reacts_to<tick_atom>>;
 
+/// HOSTS: lets new hosts in, and keeps this node's certificate one of the newest authority.
+using hosts_actor = caf::typed_actor<
+    // From node-state: host_certificate and rekey, of who may ask that.
+    caf::reacts_to<local_query>,
+    // From the router: what became of its commands.
+    caf::reacts_to<local_answer>,
+    // Looks which authorities the cluster has by now.
+    caf::reacts_to<tick_atom>>;
+
 }  // namespace blixard::actors

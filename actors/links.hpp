@@ -24,6 +24,12 @@ class resting_copies;
 namespace blixard::metrics {
 class registry;
 }
+namespace blixard::net {
+class tls_credentials;
+}
+namespace blixard::state {
+struct rights_view;
+}
 namespace blixard::network {
 class host_network;
 }
@@ -39,6 +45,7 @@ struct links {
   planner_actor planner;
   vm_actor vm;
   images_actor images;
+  hosts_actor hosts;
 };
 
 /// What the raft actor knows about the members, as an immutable value that is replaced whole.
@@ -62,7 +69,8 @@ struct link_view {
     bool silent = false;  // connected, and owes an answer
     std::uint32_t rtt_us = 0;
     net::address where;
-    std::uint32_t level = 0;  // which rules its program knows; while connected
+    std::uint32_t level = 0;            // which rules its program knows; while connected
+    std::int64_t certificate_ends = 0;  // unix time in seconds; while connected
   };
   std::vector<one> links;
   cluster_id missed_by;  // as net::transport's; 0: none
@@ -77,11 +85,16 @@ struct shared_facts {
   node_id self;
   cluster_id cluster;
   std::string version;
-  bool witness = false;                   // this node votes and has no data
-  published* flags = nullptr;             // groups written by raft and by node-state
-  metrics::registry* registry = nullptr;  // handles resolved by each actor at start
-  replaced<raft_view> raft;               // writer: raft
-  replaced<link_view> links;              // writer: router
+  bool witness = false;                       // this node votes and has no data
+  published* flags = nullptr;                 // groups written by raft and by node-state
+  metrics::registry* registry = nullptr;      // handles resolved by each actor at start
+  replaced<raft_view> raft;                   // writer: raft
+  replaced<link_view> links;                  // writer: router
+  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
+  /// Who is known, as of the published applied index or a later one; null: nothing is applied yet.
+  /// Writer: node-state, which then counts up (release).
+  replaced<state::rights_view> rights;
+  std::atomic<std::uint64_t> rights_version{0};
   /// The highest index that a leader called committed, also while this node's log ends before it.
   std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: raft
   /// The disk (pb::Node.disk) that this node's id is registered from, as of the published applied

@@ -18,6 +18,7 @@
 #include "runtime/network/host_network.hpp"
 #include "runtime/state/host_view.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/rights_view.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -47,6 +48,7 @@ node_state::node_state(caf::actor_config& config, host* where, const links& to, 
       loop_(loop),
       on_nodes_(std::move(on_nodes)) {
   set_exception_handler(must_not_throw("node-state"));
+  publish_rights();
   if (loop_ != nullptr) loop_->add_hook(*this);
 }
 
@@ -112,6 +114,7 @@ void node_state::refuse(const origin& to, const error& why) {
 }
 
 void node_state::new_state() {
+  if (machine_.rights_stamp() != rights_stamp_) publish_rights();
   publish();
   if (!answers_.list.empty()) send(to_.router, std::exchange(answers_, {}));
 }
@@ -144,6 +147,7 @@ void node_state::new_inventory() {
 void node_state::new_nodes(std::vector<state::leaseholder>&& holders,
                            consensus::electorate&& voters) {
   follow_level();
+  publish_rights();
   if (on_nodes_) on_nodes_(*machine_.inventory());
   members_changed members{.all = !facts_.witness, .level = machine_.inventory()->level};
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
@@ -181,6 +185,12 @@ void node_state::show_own_disk() {
   const auto self = machine_.node(facts_.self);
   const bool there = self && self->state() != pb::NODE_LEFT;
   facts_.registered_disk.store(there ? self->disk() : 0, std::memory_order_release);
+}
+
+void node_state::publish_rights() {
+  rights_stamp_ = machine_.rights_stamp();
+  facts_.rights.store(std::make_shared<const state::rights_view>(machine_.for_doors()));
+  facts_.rights_version.fetch_add(1, std::memory_order_release);
 }
 
 void node_state::publish() {

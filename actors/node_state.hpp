@@ -67,6 +67,7 @@ class node_state final : public hosted<state_actor::base>,
   void add_members(pb::Answer& answer) const;
   void follow_level();
   void publish();
+  void publish_rights();
   void end_of_turn() noexcept override { reader_.end_turn(); }
 
   void tick();
@@ -87,6 +88,7 @@ class node_state final : public hosted<state_actor::base>,
   answers answers_;            // to those who wait for what is being applied
   std::uint64_t applied_ = 0;  // entries since the metric was told
   std::uint64_t ticks_ = 0;
+  state::hash128 rights_stamp_;  // of what doors were told
   published_state published_;
   std::string refusal_;  // of the last registration; empty: none
   consensus::duties duties_;

@@ -5,7 +5,7 @@
 #include "actors/frames.hpp"
 #include "actors/vital.hpp"
 #include "messages/cluster.pb.h"
-#include "runtime/net/address.hpp"
+#include "runtime/net/tls_credentials.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -22,18 +22,6 @@ routing::lanes_config lane_bounds() {
   return c;
 }
 
-// The class of a request is ours to say: a client cannot promote itself.
-priority class_of(const frame& f, bool from_peer) noexcept {
-  return is_request(f.header().kind) || !from_peer ? priority::normal : f.header().cls;
-}
-
-error make_overloaded(std::uint32_t retry_after_ms) {
-  auto e = make_error(errc::overloaded, "the node has more requests than it can queue",
-                      "try again after the delay given in the answer");
-  e.retry_after_ms = retry_after_ms;
-  return e;
-}
-
 /// The state that an answer was made from.
 log_index index_of(const frame& answer) {
   pb::Answer a;
@@ -41,15 +29,10 @@ log_index index_of(const frame& answer) {
 }
 
 // Looks at the bytes: field 1 of pb::Answer comes first and is a small varint.
-bool says_not_leader(const frame& answer) noexcept {
+bool says(errc code, const frame& answer) noexcept {
   const auto bytes = answer.body().bytes();
   return bytes.size() >= 2 && bytes[0] == std::byte{0x08} &&
-         bytes[1] == static_cast<std::byte>(errc::not_leader);
-}
-
-// A newer heartbeat (or answer to one) of the same node replaces the waiting one.
-std::uint64_t supersede_key(const peer_frame& f) noexcept {
-  return f.frame->header().request.value();
+         bytes[1] == static_cast<std::byte>(code);
 }
 
 }  // namespace
@@ -68,7 +51,12 @@ router::router(caf::actor_config& config, host* where, const links& to, shared_f
       budget_(budget),
       forwarded_count_(facts.registry->counter<metric::router_forwarded>()),
       overloaded_count_(facts.registry->counter<metric::router_overloaded>()),
-      invalid_count_(facts.registry->counter<metric::router_invalid>()) {
+      invalid_count_(facts.registry->counter<metric::router_invalid>()),
+      denied_count_(facts.registry->counter<metric::router_denied>()) {
+  door_.self = facts.self;
+  door_.witness = facts.witness;
+  door_.has_tls = facts.tls != nullptr;
+  if (facts.tls) door_.own_key = facts.tls->key();
   set_exception_handler(must_not_throw("router"));
   std::random_device dice;
   last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
@@ -100,6 +88,19 @@ router::behavior_type router::make_behavior() {
   };
 }
 
+error router::make_overloaded(std::uint32_t retry_after_ms) {
+  auto e = make_error(errc::overloaded, "the node has more requests than it can queue",
+                      "try again after the delay given in the answer");
+  e.retry_after_ms = retry_after_ms;
+  return e;
+}
+
+error router::no_leader(frame_kind asked) {
+  return make_error(errc::no_leader, "the cluster has no leader at the moment",
+                    std::string{"a majority of its members must be up and connected"} +
+                        (asked == frame_kind::query ? "; --stale shows what this node knows" : ""));
+}
+
 std::uint64_t router::now() const noexcept {
   return loop_ != nullptr ? loop_->now_ns() : ticks_ * tick_ns;
 }
@@ -111,18 +112,19 @@ std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
 // ---------------------------------------------------------------- in
 
 void router::receive(inbound& in) {
+  follow_rights();
   if (in.peer) heard_on_[in.peer] = in.connection;
+  auto* const client = in.peer ? nullptr : &guest_of(in);
   for (auto& f : in.frames) {
     const auto deadline = deadline_of(f->header());
-    enter({in.connection, in.peer, std::move(f), {}, deadline});
+    enter({in.connection, in.peer, std::move(f), {}, deadline}, client);
   }
   schedule_drain();
 }
 
-void router::enter(arrival a) {
-  const bool from_peer = static_cast<bool>(a.peer);
+void router::enter(arrival a, guest* client) {
   const auto& h = a.frame->header();
-  if (!from_peer && !is_request(h.kind)) {
+  if (client != nullptr && !is_request(h.kind)) {
     invalid_count_.add();
     if (io_ != nullptr) io_->close(a.connection);
     return;
@@ -133,11 +135,15 @@ void router::enter(arrival a) {
       (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), facts_.self));
     return;
   }
-  if (from_peer ? !is_from_member(a) : !may_propose(a)) return;
-  const auto cls = class_of(*a.frame, from_peer);
+  if (client != nullptr) return enter_from_client(*client, std::move(a));
+  // The class of a request is ours to say: nobody can promote itself.
+  const auto cls = is_request(h.kind) ? priority::normal : h.cls;
+  if (is_from_member(a)) queue(cls, std::move(a));
+}
+
+void router::queue(priority cls, arrival a) {
   const auto size = a.frame->wire_size();
-  if (!from_peer && !admit(a, cls)) return;
-  const auto waiting = is_request(h.kind) ? origin_of(a) : origin{};
+  const auto waiting = is_request(a.frame->header().kind) ? origin_of(a) : origin{};
   const auto pushed = lanes_.push(cls, std::move(a), size);
   if (pushed.result == routing::push_result::refused && waiting.where != origin::kind::nobody) {
     overloaded_count_.add();
@@ -154,7 +160,9 @@ bool router::admit(arrival& a, priority cls) {
   }
   const auto bytes = a.frame->wire_size();
   if (credit.admitted && charge(routing::inbound_use::requests, bytes)) {
-    a.ticket = clients_.add({a.connection, h.request, bytes}, a.deadline_ns);
+    const bool is_command = h.kind == frame_kind::command || h.kind == frame_kind::planned;
+    a.ticket = clients_.add({a.connection, h.request, bytes, is_command}, a.deadline_ns);
+    a.is_admitted = true;
     return true;
   }
   if (credit.admitted) {
@@ -318,6 +326,14 @@ bool router::is_behind(const origin& from, const frame& f) const {
          from.where == origin::kind::connection && in_doubt_.contains(from.connection);
 }
 
+/// Told before the client gives up, it knows that nothing was done.
+std::uint64_t router::held_until(std::uint64_t deadline_ns) const noexcept {
+  const auto t = now();
+  if (deadline_ns <= t) return t + hold_ns;
+  const auto left = deadline_ns - t;
+  return std::min(t + hold_ns, deadline_ns - std::max(left / 8, std::min(left, answer_ns)));
+}
+
 void router::hold(const origin& from, frame_ptr frame, request_id place) {
   // A client's is charged as long as it is open, which is longer.
   const auto charged = from.where == origin::kind::peer ? frame->wire_size() : 0;
@@ -328,13 +344,7 @@ void router::hold(const origin& from, frame_ptr frame, request_id place) {
   }
   const bool behind = is_behind(from, *frame);
   frame = with_own_memory(frame);
-  const auto t = now();
-  auto until = t + hold_ns;
-  // Told before the client gives up, it knows that nothing was done.
-  if (from.deadline_ns > t) {
-    const auto left = from.deadline_ns - t;
-    until = std::min(until, from.deadline_ns - std::max(left / 8, std::min(left, answer_ns)));
-  }
+  const auto until = held_until(from.deadline_ns);
   if (!place) place = last_forward_ = last_forward_.next();
   held_.insert(std::ranges::upper_bound(held_, place, {}, &held::place),
                {from, std::move(frame), until, charged, place});
@@ -407,7 +417,7 @@ void router::start_local(local_request& request) {
                     .deadline_ns = deadline,
                     .ticket = local_.add({std::move(request.reply_to), h.request}, deadline)};
   collected out;
-  dispatch_request(from, std::move(request.frame), out);
+  dispatch_request(from, signed_by_this_node(std::move(request.frame)), out);
   hand_on(out);
 }
 
@@ -418,7 +428,7 @@ void router::deliver_answer(node_id from, const frame_ptr& frame) {
   if (it == forwarded_.end()) return;  // expired: its asker was told
   if (it->second.via != from) return;  // to a former life of this node, by somebody else
   const bool went_nowhere =
-      says_not_leader(*frame) && it->second.frame->header().kind != frame_kind::local;
+      says(errc::not_leader, *frame) && it->second.frame->header().kind != frame_kind::local;
   if (went_nowhere && leader_ == from) {
     leader_ = node_id{};
     doubt_commands();
@@ -459,6 +469,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
     if (!asked) return;
     give_back(routing::inbound_use::requests, asked->bytes);
     admission_.release(to.connection, priority::normal, now());
+    if (asked->is_command && says(errc::permission_denied, *answer)) note_refusal(to.connection);
   }
   auto frame = answer;
   if (frame->header().request != to.request || frame->header().cls != priority::normal) {
@@ -476,6 +487,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
 }
 
 void router::tell(const local_asker& asker, const frame_ptr& answer) {
+  if (!asker.who) return looked_ahead(*answer);
   caf::anon_send(caf::actor_cast<caf::actor>(asker.who), local_answer{asker.request, answer});
 }
 
@@ -484,21 +496,7 @@ void router::refuse(const origin& to, const error& why) {
   reply(to, error_answer(to.request, why, facts_.self));
 }
 
-// ---------------------------------------------------------------- peers
-
-void router::send_to_peers(const to_peers& out) {
-  if (io_ == nullptr) return;
-  for (const auto& f : out.frames)
-    send_to_peer(f.to, f.bulk ? net::channel::bulk : net::channel::main, f.frame, supersede_key(f));
-}
-
-// Whom this node cannot dial it answers on the connection that the other one made: a leader that
-// joined, or moved, while this node was away, and whoever has left and is to be told.
-void router::send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key) {
-  if (io_->send_to(to, c, f, key) || io_->connected(to)) return;
-  if (const auto it = heard_on_.find(to); it != heard_on_.end())
-    (void)io_->send(it->second, f, key);
-}
+// ---------------------------------------------------------------- the leader
 
 void router::set_leader(const leader_changed& change) {
   leader_ = change.leader;
@@ -572,28 +570,6 @@ void router::give_up_former_leader() {
                       "it may or may not have been applied"));
 }
 
-void router::set_members(const members_changed& change) {
-  if (io_ != nullptr) io_->set_level(change.level);
-  std::unordered_map<node_id, std::string> next;
-  if (change.all) removed_.clear();
-  for (const auto& m : change.members) {
-    if (m.id == facts_.self) continue;
-    if (m.removed)
-      removed_.insert(m.id);
-    else
-      removed_.erase(m.id);
-    next.emplace(m.id, m.address);
-    if (io_ == nullptr) continue;
-    if (const auto where = net::address::parse(m.address)) io_->set_peer(m.id, *where);
-  }
-  if (!change.all) next.insert(members_.begin(), members_.end());
-  for (const auto& [id, address] : members_)
-    if (!next.contains(id) && io_ != nullptr) io_->remove_peer(id);
-  if (next == members_) return;
-  members_ = std::move(next);
-  if (remember_) remember_(change.members);
-}
-
 void router::closed(const connection_closed& c) {
   if (!c.peer) {
     if (admission_.outstanding(c.connection) > 0)
@@ -603,6 +579,7 @@ void router::closed(const connection_closed& c) {
         return true;
       });
     admission_.drop(c.connection, now());
+    guests_.erase(c.connection);
     return;
   }
   publish_links();  // whether a member is there is not asked of a view that is a tick old
@@ -644,26 +621,15 @@ void router::tick() {
   std::erase_if(held_, [&](const held& h) {
     if (h.until_ns > t) return false;
     give_back(routing::inbound_use::held, h.charged);
-    const bool reads = h.frame->header().kind == frame_kind::query;
-    refuse(h.from, make_error(errc::no_leader, "the cluster has no leader at the moment",
-                              std::string{"a majority of its members must be up and connected"} +
-                                  (reads ? "; --stale shows what this node knows" : "")));
+    refuse(h.from, no_leader(h.frame->header().kind));
     return true;
   });
   // An answer that came late may have said that a node does not lead which leads again by now.
   if (!leader_) leader_ = facts_.flags->leader();
   expire();
   release_held();  // a leader that was known but not connected may be by now
+  watch_door();
   publish_links();
-}
-
-void router::publish_links() {
-  if (io_ == nullptr) return;
-  auto view = std::make_shared<link_view>();
-  for (const auto& p : io_->peers())
-    view->links.push_back({p.node, p.connected, p.silent, p.rtt_us, p.where, p.level});
-  view->missed_by = io_->missed_by();
-  facts_.links.store(std::move(view));
 }
 
 }  // namespace blixard::actors

@@ -1,8 +1,8 @@
-// The router actor: every frame of a node passes here, and is judged by its 32 header bytes alone.
+// The router actor: every frame of a node passes here, and goes where its 32 header bytes say.
 //
-//   socket ─► admission ─► lanes ─► drain ─► to whom its kind says
-//                 │
-//                 └─► overloaded: back to the client
+//   socket ─► door ─► admission ─► lanes ─► drain ─► to whom its kind says
+//               │         │
+//               └─────────┴─► not allowed (door.hpp), overloaded: back to the client
 //
 //   raft, lease, removed      the raft actor
 //   command, query, admin     the raft actor, or the node that leads
@@ -27,10 +27,12 @@
 
 #include <deque>
 #include <functional>
+#include <optional>
 #include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
+#include "actors/door.hpp"
 #include "actors/hosted.hpp"
 #include "actors/links.hpp"
 #include "metrics/registry.hpp"
@@ -65,6 +67,8 @@ class router final : public hosted<router_actor::base> {
   static constexpr std::uint64_t last_word_ns = 300'000'000;
   static constexpr std::uint64_t last_word_of_admin_ns = 2'000'000'000;
   static constexpr std::size_t local_max = 16'384;  // requests of this node's own actors
+  /// With TLS, a node that has not applied what was committed so long ago serves no clients.
+  static constexpr std::uint64_t lag_max_ns = 5'000'000'000;
   static constexpr std::uint64_t tick_ns = 100'000'000;
   /// How long a request without a deadline is waited for.
   static constexpr std::uint64_t patience_ns = 60'000'000'000;
@@ -76,15 +80,30 @@ class router final : public hosted<router_actor::base> {
     frame_ptr frame;
     routing::request_ticket ticket;  // of a client's request
     std::uint64_t deadline_ns = 0;   // from when it came, also if it waits in the lanes
+    bool is_admitted = false;        // it has `ticket`
+  };
+  /// A client's connection.
+  struct guest : visitor {
+    connection_id connection;
+    std::uint64_t version = 0;  // door_version_ that it was identified by
+    std::size_t waiting = 0;    // of its requests, in at_door_
+    std::uint64_t look = 0;     // ahead, after which it is in no doubt; 0: it has asked for none
+    std::uint64_t good_ns = 0;  // when it came, or last had something that counts
+  };
+  struct waiting_at_door {
+    arrival what;
+    state::subject about;
+    std::uint64_t until_ns = 0;
   };
   /// Whose credit it is, and what it is charged with.
   struct client_request {
     connection_id connection;
     request_id request;
     std::size_t bytes = 0;
+    bool is_command = false;
   };
   struct local_asker {
-    caf::strong_actor_ptr who;
+    caf::strong_actor_ptr who;  // null: the door
     request_id request;
   };
   /// A request that another node is working on.
@@ -112,7 +131,8 @@ class router final : public hosted<router_actor::base> {
   };
 
   void receive(inbound& in);
-  void enter(arrival a);
+  void enter(arrival a, guest* client);
+  void queue(priority cls, arrival a);
   void schedule_drain();
   void drain();
   void dispatch(arrival& a, collected& out);
@@ -130,7 +150,7 @@ class router final : public hosted<router_actor::base> {
   /// `leader`: who answered in our place, for a client that can reach it itself.
   void reply(const origin& to, const frame_ptr& answer, node_id leader = {});
   void refuse(const origin& to, const error& why);
-  static void tell(const local_asker& asker, const frame_ptr& answer);
+  void tell(const local_asker& asker, const frame_ptr& answer);
   void send_to_peers(const to_peers& out);
   void send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key);
   void start_local(local_request& request);
@@ -146,8 +166,9 @@ class router final : public hosted<router_actor::base> {
   void closed(const connection_closed& c);
   void tick();
   void expire();
-  [[nodiscard]] bool is_from_member(const arrival& a);
-  [[nodiscard]] bool may_propose(const arrival& a);
+  [[nodiscard]] std::uint64_t held_until(std::uint64_t deadline_ns) const noexcept;
+  [[nodiscard]] static error no_leader(frame_kind asked);
+  [[nodiscard]] static error make_overloaded(std::uint32_t retry_after_ms);
   [[nodiscard]] bool admit(arrival& a, priority cls);
   [[nodiscard]] bool charge(routing::inbound_use use, std::size_t bytes) noexcept;
   void give_back(routing::inbound_use use, std::size_t bytes) noexcept;
@@ -155,6 +176,24 @@ class router final : public hosted<router_actor::base> {
   void publish_links();
   [[nodiscard]] origin origin_of(const arrival& a) const;
   [[nodiscard]] std::uint64_t now() const noexcept;
+
+  // --- router_door.cpp
+  [[nodiscard]] bool is_from_member(const arrival& a);
+  void follow_rights();
+  [[nodiscard]] guest& guest_of(const inbound& in);
+  guest& up_to_date(guest& g);
+  void enter_from_client(guest& g, arrival a);
+  [[nodiscard]] std::optional<error> why_not_proposed(const frame& f, state::subject about) const;
+  [[nodiscard]] bool has_to_wait(guest& g, frame_kind kind);
+  void let_in(guest& g, arrival a, state::subject about);
+  [[nodiscard]] std::optional<error> why_not_now(guest& g, const frame& f, state::subject about);
+  void turn_away(const arrival& a, const error& why);
+  void note_refusal(connection_id of);
+  [[nodiscard]] frame_ptr signed_by_this_node(frame_ptr f);
+  void look_ahead();
+  void looked_ahead(const frame& answer);
+  void open_door();
+  void watch_door();
 
   const links& to_;
   shared_facts& facts_;
@@ -181,10 +220,24 @@ class router final : public hosted<router_actor::base> {
   std::unordered_map<node_id, std::string> members_;
   std::unordered_set<node_id> removed_;                  // of these: no members any more
   std::unordered_map<node_id, connection_id> heard_on_;  // where a peer's frames came in last
+  door_facts door_;
+  std::uint64_t rights_version_ = 0;  // shared_facts', that door_ has
+  std::uint64_t door_version_ = 1;    // counts up with each change of door_
+  std::unordered_map<connection_id, guest> guests_;
+  std::deque<waiting_at_door> at_door_;  // at most held_max, in the order in which they came
+  std::uint64_t looks_begun_ = 0;        // one more than looks_done_ while one is under way
+  std::uint64_t looks_done_ = 0;
+  std::optional<log_index> look_index_;  // what that one has found committed
+  bool has_caught_up_ = false;           // once, since the start
+  log_index owed_;                       // what was committed at owed_ns_
+  std::uint64_t owed_ns_ = 0;
+  bool lags_ = false;
+  slow_lane slow_;
   std::vector<metrics::registry::binding> bindings_;
   metrics::counter forwarded_count_;
   metrics::counter overloaded_count_;
   metrics::counter invalid_count_;
+  metrics::counter denied_count_;
 };
 
 }  // namespace blixard::actors

@@ -17,9 +17,13 @@
 #include "runtime/base/names.hpp"
 #include "runtime/base/unix_time.hpp"
 #include "runtime/net/loop.hpp"
+#include "runtime/net/tls_credentials.hpp"
+#include "runtime/net/word.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/tables.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::actors {
@@ -46,6 +50,17 @@ bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
     return files.vm() == vm.name() && tenant_or_default(files.tenant()) == vm.tenant() &&
            std::ranges::find(node.removals(), files.id()) == node.removals().end();
   });
+}
+
+/// What a node has to know to join: which cluster this is, and whether it is a member.
+pb::Answer as_seen_from_outside(pb::Answer a, std::uint64_t node) {
+  pb::ClusterStatus less;
+  less.set_cluster_id(a.status().cluster_id());
+  less.set_term(a.status().term());
+  for (const auto& member : a.status().members())
+    if (member.id() == node) *less.add_members() = member;
+  *a.mutable_status() = std::move(less);
+  return a;
 }
 
 /// The state remembers where a VM has been; those nodes say whether they still have something.
@@ -136,37 +151,79 @@ void state_reader::begin_list(list_read r, answers& out) {
 
 const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
   using q = pb::Query;
+  namespace needs = state::needs;
   static constexpr std::array rules{
-      rule{q::kClusterStatus, needs::nothing, &state_reader::ask_raft},
-      rule{q::kVmExplain, needs::nothing, &state_reader::explain},
-      rule{q::kVmReach, needs::data, &state_reader::reach},
-      rule{q::kVmLogs, needs::nothing, &state_reader::logs},
-      rule{q::kVmLeftLogs, needs::nothing, &state_reader::left_logs},
-      rule{q::kConsoleRead, needs::nothing, &state_reader::console},
-      rule{q::kConsoleWrite, needs::nothing, &state_reader::console},
-      rule{q::kCacheStats, needs::nothing, &state_reader::ask_cache},
-      rule{q::kMetrics, needs::nothing, &state_reader::metrics_text},
-      rule{q::kDigest, needs::data, &state_reader::digest},
-      rule{q::kFileRead, needs::data, &state_reader::about_images},
-      rule{q::kUpload, needs::data, &state_reader::about_images},
-      rule{q::kJobStart, needs::data, &state_reader::about_images},
-      rule{q::kJobShow, needs::data, &state_reader::about_images},
-      rule{q::kJobEnd, needs::data, &state_reader::about_images}};
+      rule{q::kClusterStatus, uses::nothing, needs::any_role_or_itself, &state_reader::ask_raft},
+      rule{q::kVmExplain, uses::nothing, needs::sees_vm, &state_reader::explain},
+      rule{q::kVmReach, uses::data, needs::sees_vm, &state_reader::reach},
+      rule{q::kVmLogs, uses::nothing, needs::sees_vm, &state_reader::logs},
+      rule{q::kVmLeftLogs, uses::nothing, needs::sees_vm, &state_reader::left_logs},
+      rule{q::kConsoleRead, uses::nothing, needs::sees_vm, &state_reader::console},
+      rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
+      rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
+      rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
+      rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
+      rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
+      rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
+      rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
+      rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
+      rule{q::kJobStart, uses::data, needs::job_start, &state_reader::about_images},
+      rule{q::kJobShow, uses::data, needs::any_operator, &state_reader::about_images},
+      rule{q::kJobEnd, uses::data, needs::any_operator, &state_reader::about_images}};
   const auto* found = std::ranges::find(rules, what, &rule::what);
   return found == rules.end() ? nullptr : found;
+}
+
+std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* special) const {
+  if (q.has_kv_get()) return std::nullopt;  // the door's, and hot
+  if (q.has_backup()) return machine_.refusal_of(q, state::needs::admin_of_all);
+  return special != nullptr ? machine_.refusal_of(q, special->needs) : machine_.refusal_of(q);
 }
 
 void state_reader::answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame,
                                 answers& out) {
   const auto* special = rule_of(q.q_case());
-  if (facts_.witness && (special == nullptr || special->it_needs == needs::data))
+  if (facts_.witness && (special == nullptr || special->it_uses == uses::data))
     return refuse(from, no_data());
+  if (const auto why = refusal_of(q, special)) {
+    pb::Answer
+        a;  // as any other refusal of the state's: what is hidden looks like what is not there
+    state::refuse(a, why->code, why->message, why->hint);
+    a.set_index(machine_.applied_index().value());
+    complete_header(a);
+    out.list.push_back({from, answer_frame(from.request, a)});
+    return;
+  }
   if (special != nullptr) return (this->*special->answer)(from, q, frame);
   ask_state(from, q, frame, out);
 }
 
 void state_reader::ask_raft(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
   post(to_.raft, status_query{from, frame});
+}
+
+void state_reader::ask_hosts(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
+  post(to_.hosts, local_query{from, with_own_memory(frame)});
+}
+
+/// With what a word is made of, for who could be given one.
+void state_reader::whoami(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  pb::Answer a;
+  machine_.answer(q, a);
+  complete_header(a);
+  auto& caller = *a.mutable_caller();
+  if (!facts_.tls || caller.grants().empty()) return answer(from, a);
+  caller.set_authority(facts_.tls->authority());
+  const auto raft = facts_.raft.load();
+  if (const auto self = machine_.node(facts_.self)) caller.add_addresses(self->address());
+  machine_.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+    if (n.id != facts_.self && state::is_healthy(*n.facts) &&
+        !(raft && raft->conf.is_witness(n.id)))
+      caller.add_addresses(n.facts->address());
+    return static_cast<std::size_t>(caller.addresses_size()) < net::word::addresses_max;
+  });
+  answer(from, a);
 }
 
 void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
@@ -280,6 +337,7 @@ void state_reader::cluster_status(const status_query& question) {
   const auto view = facts_.raft.load();
   status.set_cluster_id(facts_.cluster.value());
   if (view) complete_status(*view, look_around(facts_), *machine_.inventory(), status);
+  if (q.who().outside()) return answer(question.from, as_seen_from_outside(*a, q.who().node()));
   status.set_applied_index(machine_.applied_index().value());
   status.set_voters(machine_.voters_wanted());
   status.set_failover_after_seconds(machine_.failover_after_seconds());
@@ -403,7 +461,7 @@ void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr&
   const auto& wanted = q.vm_logs();
   const auto vm = machine_.vm(wanted.tenant(), wanted.name());
   const node_id former{vm && !vm->traces().empty() ? *vm->traces().rbegin() : 0};
-  if (former && vm->node() == 0) return logs_of_none(from, wanted, frame, former);
+  if (former && vm->node() == 0) return logs_of_none(from, q, frame, former);
   pb::VmRef ref;
   ref.set_tenant(wanted.tenant());
   ref.set_name(wanted.name());
@@ -425,9 +483,11 @@ void state_reader::left_logs(const origin& from, const pb::Query& q, const frame
                    from, vm->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}});
 }
 
-void state_reader::logs_of_none(const origin& from, const pb::VmLogs& wanted,
-                                const frame_ptr& frame, node_id last) {
+void state_reader::logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
+                                node_id last) {
+  const auto& wanted = asked.vm_logs();
   pb::Query q;
+  if (asked.has_who()) *q.mutable_who() = asked.who();
   *q.mutable_vm_left_logs() = wanted;
   if (last == facts_.self) return left_logs(from, q, frame);
   if (!answers_us(last))

@@ -62,16 +62,20 @@ class state_reader {
   void begin_list(list_read r, answers& out);
   void wait(const origin& from, const frame_ptr& query, bool for_a_list);
   /// Who answers a question that is not the state machine's alone.
-  enum class needs : std::uint8_t { nothing, data };  // of this node: a witness has none
+  enum class uses : std::uint8_t { nothing, data };  // of this node: a witness has none
   struct rule {
     pb::Query::QCase what;
-    needs it_needs;
+    uses it_uses;
+    state::query_needs needs;
     void (state_reader::*answer)(const origin&, const pb::Query&, const frame_ptr&);
   };
   [[nodiscard]] static const rule* rule_of(pb::Query::QCase what);
+  [[nodiscard]] std::optional<error> refusal_of(const pb::Query& q, const rule* special) const;
   void answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
   void ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
   void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void ask_hosts(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
   void backup(const origin& from, std::uint64_t id, node_id has_state, answers& out);
@@ -88,7 +92,7 @@ class state_reader {
   void reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void left_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
-  void logs_of_none(const origin& from, const pb::VmLogs& wanted, const frame_ptr& frame,
+  void logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
                     node_id last);
   void logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former);
   void console(const origin& from, const pb::Query& q, const frame_ptr& frame);

@@ -234,6 +234,7 @@ start_result<void> node::load_certificates() {
   tls_ = std::move(*loaded);
   spdlog::info("mutual TLS as {}", net::to_string(tls_->identity()));
   facts_.certificate_ends = tls_->not_after();
+  facts_.tls = tls_;
   return {};
 }
 

@@ -36,6 +36,10 @@ struct tls_files {
   std::string ca;
   std::string cert;
   std::string key;
+  /// The three are the cluster's own (DIR/tls): `ca` speaks for nodes only.
+  bool of_cluster = false;
+  /// With those: an authority of the users', which speaks for clients only; empty: none.
+  std::string clients_ca;
 
   [[nodiscard]] bool configured() const noexcept {
     return !ca.empty() || !cert.empty() || !key.empty();

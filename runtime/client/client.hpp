@@ -52,12 +52,14 @@ struct options {
   std::size_t max_frame_bytes = limits::frame_max_bytes;
   cluster_id cluster;                         // whose nodes alone may answer; 0: any
   std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
+  std::string token;  // the secret of a word, which says who this is; empty: the certificate does
 };
 
 /// Who says hello. With TLS its certificate says so, too.
 struct greeting {
-  node_id node;        // 0: nobody has said hello
-  cluster_id cluster;  // 0: of none yet, or it does not tell
+  node_id node;           // 0: nobody has said hello
+  cluster_id cluster;     // 0: of none yet, or it does not tell
+  std::string authority;  // that has signed its certificate, as a word has it; empty: no TLS
 };
 
 /// Why an address was given up where nothing came back: nobody can tell what is there.

@@ -116,7 +116,27 @@ pb::Answer jobs::upload(const pb::Upload& piece) const {
 
 // ------------------------------------------------------------------ jobs
 
-pb::Answer jobs::start(const pb::JobStart& wanted) {
+bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
+  constexpr std::string_view all_tenants = "*";
+  std::uint64_t id = q.has_job_start() ? q.job_start().id() : q.job_show() | q.job_end();
+  if (q.has_file_read()) {
+    const std::string_view hash = q.file_read().hash();
+    if (!store::is_of_backup(hash)) return true;  // the state knows whose images are
+    for (const char c : hash.substr(0, sizeof id)) id = id << 8U | static_cast<unsigned char>(c);
+  }
+  const auto it = all_.find(id);
+  if (it == all_.end()) return !q.has_file_read() || tenants(all_tenants);
+  const auto& wanted = it->second->wanted;
+  const std::string_view of_image = wanted.image().tenant();
+  if (!tenants(wanted.has_snapshot() ? tenant_or_default(wanted.snapshot().tenant())
+               : of_image.empty()    ? all_tenants
+                                     : of_image))
+    return false;
+  if (q.has_file_read()) it->second->asked = clock::now();
+  return true;
+}
+
+pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (all_.contains(wanted.id())) return show(wanted.id());
   tidy();
   const auto busy = std::ranges::count_if(all_, [](const auto& j) { return !j.second->over; });
@@ -128,6 +148,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted) {
   }
   auto& j = *(all_[wanted.id()] = std::make_unique<job>());
   j.wanted = wanted;
+  j.who = who;
   j.shown.set_id(wanted.id());
   j.thread = std::thread{[this, &j] { run(j); }};
   return show(wanted.id());
@@ -165,7 +186,7 @@ void jobs::tidy() {
     auto& j = *item.second;
     if (!j.over) return false;
     if (j.thread.joinable()) j.thread.join();
-    return now - j.ended > remembered;
+    return now - std::max(j.ended, j.asked.load()) > remembered;
   });
 }
 
@@ -222,6 +243,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   pb::Image image;
   image.set_name(what.name());
   image.set_passing(what.passing());
+  image.set_tenant(what.tenant());
   auto done = what.upload() != 0 ? checked{} : bring(j, all.front().path);
   for (const auto& one : all)
     if (done) done = take_in(j, one, *image.add_files());
@@ -419,6 +441,7 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
   pb::Command c;
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(self_);
+  if (j.who.via() != 0) *c.mutable_who() = j.who;
   for (int i = 1;; ++i) {
     if (!goes_on(j)) return tl::unexpected(why_not());
     const auto a = ask(j, c);

@@ -47,7 +47,13 @@ class jobs {
   [[nodiscard]] static std::string begin_of_uploads();
   /// Writes the piece where it is the next one. The answer says how much is there.
   [[nodiscard]] pb::Answer upload(const pb::Upload& piece) const;
-  [[nodiscard]] pb::Answer start(const pb::JobStart& wanted);
+  /// What comes of it is added in the name of `who`.
+  [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
+  /// Whether who asks may change what a tenant has, or "*".
+  using may_change = std::function<bool(std::string_view tenant)>;
+  /// A job, and the files of a backup that it has made, are for operators of its tenant. Files
+  /// whose job is forgotten are for those of all.
+  [[nodiscard]] bool is_open_to(const pb::Query& q, const may_change& tenants) const;
   [[nodiscard]] pb::Answer show(std::uint64_t id) const;
   /// Nobody waits for that job, or upload, any more.
   [[nodiscard]] pb::Answer end(std::uint64_t id);
@@ -58,6 +64,7 @@ class jobs {
   using clock = std::chrono::steady_clock;
   struct job {
     pb::JobStart wanted;
+    pb::Who who;
     mutable std::atomic<clock::time_point> asked{clock::now()};  // writer: who answers
     mutable std::atomic<bool> given_up{false};  // for good; writer: who sees first that it is so
     mutable std::mutex mutex;                   // protects `shown` and `no_room`

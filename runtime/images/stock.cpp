@@ -109,7 +109,7 @@ pb::Answer stock::answer(const pb::Query& q) {
     case pb::Query::kUpload:
       return jobs_.upload(q.upload());
     case pb::Query::kJobStart:
-      return jobs_.start(q.job_start());
+      return jobs_.start(q.job_start(), q.who());
     case pb::Query::kJobShow:
       return jobs_.show(q.job_show());
     case pb::Query::kJobEnd:

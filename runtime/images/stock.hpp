@@ -57,6 +57,10 @@ class stock {
   /// Ends the threads; what is unfinished goes on after the next start.
   void stop();
 
+  /// As jobs::is_open_to.
+  [[nodiscard]] bool is_open_to(const pb::Query& q, const jobs::may_change& tenants) const {
+    return jobs_.is_open_to(q, tenants);
+  }
   /// An Upload, a JobStart, a job_show or a job_end; one thread at a time. May write one piece.
   [[nodiscard]] pb::Answer answer(const pb::Query& q);
   /// The whole answer, in that memory (piece.hpp), which bounds it.

@@ -93,6 +93,7 @@ peer_status dialler::status_of(const peer& p) const {
   if (!out.connected) return out;
   const session* main = p.of(channel::main).via;
   out.level = main->info().level;
+  if (const auto& shown = main->info().shown) out.certificate_ends = shown->certificate_ends;
   out.rtt_us =
       static_cast<std::uint32_t>(std::clamp<std::uint64_t>(main->rtt_ns() / 1'000, 1, UINT32_MAX));
   out.silent = main->silent_for_ns(shared_.io.now_ns()) > config_.ping_interval_ms * ns_per_ms;

@@ -31,6 +31,7 @@ struct hello {
   std::uint32_t level = 0;  // which rules the program knows (runtime/state/level.hpp)
   errc refusal = errc::ok;  // in an answer: why the connection is closed now
   std::string refusal_message;
+  std::string token;  // of a client: the secret of its word (word.hpp)
 
   friend bool operator==(const hello&, const hello&) = default;
 };

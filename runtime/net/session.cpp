@@ -73,6 +73,10 @@ local_identity identity_of(const transport_config& c) {
   return {c.self, c.cluster, c.level, c.ended};
 }
 
+std::shared_ptr<const proof> shown_by(const tls_outcome& tls) {
+  return std::make_shared<const proof>(proof{tls.other, tls.key, tls.certificate_ends, {}});
+}
+
 // A ping is an empty hello on an open connection; the request id carries the sender's clock and
 // comes back. A deadline marks the question, no deadline the answer.
 frame_ptr ping_frame(request_id stamp, bool question) {
@@ -215,6 +219,7 @@ void session::greet_dialler(const hello& theirs) {
   if (const auto why = owner_.why_no_clients(); why && theirs.role == peer_role::client)
     return refuse(*why);
   info_.role = theirs.role;
+  if (tls_) info_.shown = shown_by(*tls_);
   info_.chan = theirs.chan;
   info_.node = theirs.role == peer_role::peer ? theirs.node : node_id{};
   info_.level = theirs.level;
@@ -249,6 +254,7 @@ void session::greet_listener(const hello& theirs) {
     note_tls_failure(tls_failure::wrong_identity, *forged);
     return conn_.close(close_reason::refused);
   }
+  if (tls_) info_.shown = shown_by(*tls_);
   packs_ = theirs.packs;
   info_.level = theirs.level;
   round_trip_.note(shared_.io.now_ns() - hello_ns_);

@@ -13,7 +13,9 @@
 #include <iterator>
 #include <vector>
 
+#include "runtime/base/sha256.hpp"
 #include "runtime/base/system.hpp"
+#include "runtime/net/word.hpp"
 
 namespace blixard::net {
 namespace {
@@ -117,15 +119,19 @@ tl::expected<void, error> check_dates(const X509* c, const std::string& named) {
   return {};
 }
 
-/// What the other side will check: a chain to the authority, for that use.
-tl::expected<void, error> check_chain(const tls_files& files, X509_STORE* store,
-                                      const std::vector<x509_ptr>& own, int purpose) {
+/// What the other side will check: a chain to the authority, for that use. Gives the key that has
+/// signed the certificate.
+tl::expected<std::string, error> check_chain(const tls_files& files, X509_STORE* store,
+                                             const std::vector<x509_ptr>& own, int purpose) {
   const stack_ptr rest{sk_X509_new_null()};
   for (std::size_t i = 1; i < own.size(); ++i) sk_X509_push(rest.get(), own[i].get());
   const verify_ptr check{X509_STORE_CTX_new()};
   X509_STORE_CTX_init(check.get(), store, own[0].get(), rest.get());
   X509_STORE_CTX_set_purpose(check.get(), purpose);
-  if (X509_verify_cert(check.get()) == 1) return {};
+  if (X509_verify_cert(check.get()) == 1) {
+    const auto* chain = X509_STORE_CTX_get0_chain(check.get());
+    return key_of(sk_X509_value(chain, sk_X509_num(chain) > 1 ? 1 : 0));
+  }
   const auto why = X509_STORE_CTX_get_error(check.get());
   if (why == X509_V_ERR_CERT_HAS_EXPIRED)
     return refuse("tls-ca: the authority in " + files.ca + " has expired", make_new,
@@ -186,6 +192,17 @@ std::optional<certified> identity_of(x509_st* certificate) {
   return identity_among(uris);
 }
 
+std::string key_of(x509_st* certificate) {
+  unsigned char* der = nullptr;
+  const int size = i2d_PUBKEY(X509_get0_pubkey(certificate), &der);
+  sha256 hash;
+  if (size > 0) hash.add({reinterpret_cast<const char*>(der), static_cast<std::size_t>(size)});
+  OPENSSL_free(der);
+  return hash.end();
+}
+
+std::int64_t end_of(x509_st* certificate) { return seconds_of(X509_get0_notAfter(certificate)); }
+
 tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_files& files,
                                                                    std::optional<node_id> self) {
   const auto authorities = certificates(files.ca, "tls-ca");
@@ -208,8 +225,8 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   for (const auto& a : *authorities) X509_STORE_add_cert(store.get(), a.get());
   // An authority that issues for this cluster is trusted as it is, whoever has signed it.
   X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
-  if (auto ok = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT); !ok)
-    return tl::unexpected(ok.error());
+  const auto signer = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT);
+  if (!signer) return tl::unexpected(signer.error());
   if (who->as == certified::role::node)
     if (auto ok = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_SERVER); !ok)
       return tl::unexpected(ok.error());
@@ -223,7 +240,8 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
     return refuse("tls-cert: " + files.cert + " cannot be used: " + (said != nullptr ? said : "?"),
                   "ECDSA P-256 is what `blixard certs` makes");
   }
-  return loaded{std::move(context), *who, seconds_of(X509_get0_notAfter(first))};
+  return loaded{std::move(context), *who, end_of(first), key_of(first),
+                signer->substr(0, word::part_bytes)};
 }
 
 tl::expected<std::shared_ptr<tls_credentials>, error> tls_credentials::load(
@@ -255,6 +273,16 @@ std::shared_ptr<ssl_ctx_st> tls_credentials::context(std::uint64_t now_ns) {
 std::int64_t tls_credentials::not_after() const {
   const std::lock_guard guard(lock_);
   return current_.not_after;
+}
+
+std::string tls_credentials::key() const {
+  const std::lock_guard guard(lock_);
+  return current_.key;
+}
+
+std::string tls_credentials::authority() const {
+  const std::lock_guard guard(lock_);
+  return current_.authority;
 }
 
 void tls_credentials::renew(std::uint64_t now_ns) {

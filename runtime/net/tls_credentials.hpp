@@ -34,6 +34,9 @@ namespace blixard::net {
 
 /// The identity in a certificate's subject alternative names.
 [[nodiscard]] std::optional<certified> identity_of(x509_st* certificate);
+/// The sha256 of its public key (DER), and its end in seconds since 1970.
+[[nodiscard]] std::string key_of(x509_st* certificate);
+[[nodiscard]] std::int64_t end_of(x509_st* certificate);
 
 class tls_credentials {
  public:
@@ -48,6 +51,10 @@ class tls_credentials {
   [[nodiscard]] static tl::expected<std::shared_ptr<tls_credentials>, error> load(
       tls_files files, std::optional<node_id> self, event_fn on_event = {});
 
+  /// Of a client that has a word and no files: it shows no certificate, and talks only to nodes
+  /// whose chains have the authority of that word (word::authority).
+  [[nodiscard]] static std::shared_ptr<tls_credentials> trusting(std::string authority);
+
   tls_credentials(const tls_credentials&) = delete;
   tls_credentials& operator=(const tls_credentials&) = delete;
   ~tls_credentials() = default;
@@ -58,6 +65,10 @@ class tls_credentials {
   [[nodiscard]] const tls_files& files() const noexcept { return files_; }
   /// When the certificate in use ends, in seconds since 1970.
   [[nodiscard]] std::int64_t not_after() const;
+  /// Of the certificate in use: the sha256 of its public key, and what a word names its authority
+  /// by (word::authority).
+  [[nodiscard]] std::string key() const;
+  [[nodiscard]] std::string authority() const;
 
  private:
   // Size, inode and time of change of each file.
@@ -67,6 +78,8 @@ class tls_credentials {
     std::shared_ptr<ssl_ctx_st> context;
     certified identity;
     std::int64_t not_after = 0;
+    std::string key;
+    std::string authority;
   };
 
   tls_credentials(tls_files files, event_fn on_event, loaded first, const stamps& seen);

@@ -27,6 +27,14 @@ struct certified {
   friend bool operator==(const certified&, const certified&) = default;
 };
 
+/// What the other side of a connection with TLS has shown.
+struct proof {
+  std::optional<certified> holder;    // nothing: a client without a certificate
+  std::string key;                    // the sha256 of that certificate's public key (DER)
+  std::int64_t certificate_ends = 0;  // unix time in seconds
+  std::string token;  // the sha256 of the secret in a client's hello; empty: there was none
+};
+
 /// `blixard://node/ID` (decimal, 1 or more, no leading zero) or `blixard://client/NAME` (a DNS
 /// label). Nothing for any other text.
 [[nodiscard]] std::optional<certified> parse_identity(std::string_view uri);

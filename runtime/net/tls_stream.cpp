@@ -233,6 +233,8 @@ void tls_stream::check_identity() {
   X509* certificate = SSL_get1_peer_certificate(ssl_);
   CHECK(certificate != nullptr);  // SSL_VERIFY_FAIL_IF_NO_PEER_CERT
   auto who = identity_of(certificate);
+  outcome_->key = key_of(certificate);
+  outcome_->certificate_ends = end_of(certificate);
   X509_free(certificate);
   if (!who)
     return refuse(tls_failure::wrong_identity, "its certificate does not name a node or a client",

@@ -49,7 +49,10 @@ struct tls_problem {
 
 /// What became of a handshake; outlives the stream.
 struct tls_outcome {
-  std::optional<certified> other;      // once the handshake is done
+  std::optional<certified> other;     // once the handshake is done
+  std::string key;                    // with `other`, as proof's
+  std::int64_t certificate_ends = 0;  // the same
+  std::string authority;  // with `other`: the hash of the key that has signed its certificate
   std::optional<tls_problem> problem;  // before `other`: refused; after: the stream broke
 };
 

@@ -117,6 +117,9 @@ class transport final : io_handler, turn_hook, session_owner {
   /// its own: then it serves no clients. 0: there is none.
   [[nodiscard]] cluster_id missed_by() const;
 
+  /// Of a body, as peers take it.
+  [[nodiscard]] std::size_t frame_max_bytes() const noexcept { return config_.frame_max_bytes; }
+
   /// Any thread.
   [[nodiscard]] const transport_counters& counters() const noexcept { return shared_.counters; }
 

@@ -13,6 +13,7 @@
 #include "messages/limits.hpp"
 #include "runtime/net/address.hpp"
 #include "runtime/net/byte_stream.hpp"
+#include "runtime/net/tls_identity.hpp"
 #include "runtime/net/traffic.hpp"
 #include "runtime/routing/inbound_budget.hpp"
 
@@ -33,6 +34,7 @@ struct connection_info {
   address remote;
   address listens;          // of a peer that has dialled: where it says that it can be reached
   std::uint32_t level = 0;  // of a peer: which rules its program knows
+  std::shared_ptr<const proof> shown;  // null: without TLS
 };
 
 /// Gets what comes in. All calls on the loop thread. Calling `transport::send*` and `close` from
@@ -101,10 +103,11 @@ struct peer_status {
   node_id node;
   address where;  // dialled there (the override where there is one)
   bool connected = false;
-  bool silent = false;             // its answer to a ping is overdue
-  std::uint32_t rtt_us = 0;        // smoothed; 0: not measured yet
-  std::uint64_t queued_bytes = 0;  // both channels
-  std::uint32_t level = 0;         // which rules its program knows; while connected
+  bool silent = false;                // its answer to a ping is overdue
+  std::uint32_t rtt_us = 0;           // smoothed; 0: not measured yet
+  std::uint64_t queued_bytes = 0;     // both channels
+  std::uint32_t level = 0;            // which rules its program knows; while connected
+  std::int64_t certificate_ends = 0;  // as proof's; while connected
 };
 
 }  // namespace blixard::net
