@@ -154,6 +154,8 @@ tl::expected<void, error> client_lane::greet() {
   pb::Hello hello;
   hello.set_role(pb::Hello::CLIENT);
   hello.set_cluster_id(options_.cluster.value());  // a node of another one refuses
+  // TLS takes nothing before the node is proven.
+  if (tls_) hello.set_token(options_.token);
   const auto bytes = hello.SerializeAsString();
   append({.kind = frame_kind::hello, .length = static_cast<std::uint32_t>(bytes.size())},
          std::as_bytes(std::span(bytes)));
@@ -213,7 +215,8 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
   if (!hello.ParseFromArray(body.data(), static_cast<int>(body.size())))
     return failed("it does not speak Blixard's protocol");
   const node_id who{hello.node_id()};
-  if (!tls_ || tls_->other->node == who) greeted_ = {who, cluster_id{hello.cluster_id()}};
+  if (!tls_ || tls_->other->node == who)
+    greeted_ = {who, cluster_id{hello.cluster_id()}, tls_ ? tls_->authority : ""};
   if (hello.error() != 0) {
     auto why = make_error(errc::unavailable, hello.error_message().empty() ? "it refuses clients"
                                                                            : hello.error_message());

@@ -6,6 +6,7 @@
 #include "messages/generation.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/planted_founding.hpp"
+#include "runtime/net/word.hpp"
 
 namespace blixard::net {
 namespace {
@@ -49,6 +50,7 @@ frame_ptr encode_hello(const hello& h) {
   m.set_version(h.version);
   m.set_packs(h.packs);
   m.set_level(h.level);
+  m.set_token(h.token);
   m.set_error(static_cast<std::uint32_t>(h.refusal));
   m.set_error_message(h.refusal_message);
   frame_header header;
@@ -73,6 +75,7 @@ std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   h.version = m.version();
   h.packs = m.packs();
   h.level = m.level();
+  h.token = m.token();
   // A code of a later version still refuses.
   h.refusal = m.error() < errc_count ? static_cast<errc>(m.error()) : errc::internal;
   h.refusal_message = m.error_message();
@@ -121,6 +124,10 @@ std::optional<error> judge_listener(const hello& theirs, const local_identity& u
                           to_string(meant) + " was expected",
                       "check which address belongs to which node");
   return judge_level(theirs, us);
+}
+
+bool has_token(const hello& theirs) noexcept {
+  return theirs.role == peer_role::client && theirs.token.size() == word::part_bytes;
 }
 
 std::optional<error> judge_certificate(const hello& theirs, const certified& by) {

@@ -66,6 +66,10 @@ struct local_identity {
 [[nodiscard]] std::optional<error> judge_listener(const hello& theirs, const local_identity& us,
                                                   node_id meant);
 
+/// Whether it is a client with the secret of a word: nobody else gets in without a certificate.
+/// What the secret is worth is the door's to say (actors/door.hpp).
+[[nodiscard]] bool has_token(const hello& theirs) noexcept;
+
 /// Either side, with TLS: why a hello does not go with the certificate that it came with, or
 /// nothing. A node speaks as itself only; a client never as a node; a node also as a client (it
 /// asks for admission before it is a member, and `blixard ctl` on its host needs no other files).

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "runtime/base/fault.hpp"
+#include "runtime/net/word.hpp"
 
 namespace blixard::net {
 namespace {
@@ -73,8 +74,11 @@ local_identity identity_of(const transport_config& c) {
   return {c.self, c.cluster, c.level, c.ended};
 }
 
-std::shared_ptr<const proof> shown_by(const tls_outcome& tls) {
-  return std::make_shared<const proof>(proof{tls.other, tls.key, tls.certificate_ends, {}});
+std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& theirs) {
+  // With a secret of another length it is nobody, and not who its certificate says.
+  const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
+  return std::make_shared<const proof>(
+      proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
 }
 
 // A ping is an empty hello on an open connection; the request id carries the sender's clock and
@@ -210,7 +214,14 @@ void session::greet(const frame& first) {
 }
 
 void session::greet_dialler(const hello& theirs) {
-  if (const auto wrong = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt) {
+  const bool is_certified = tls_ && tls_->other;
+  if (tls_ && !is_certified && !has_token(theirs)) {
+    note_tls_failure(tls_failure::no_certificate,
+                     make_error(errc::unauthenticated, "it has no certificate",
+                                "clients need a word, or --tls-ca, --tls-cert and --tls-key"));
+    return refuse(make_error(errc::unauthenticated, "it requires a certificate from this side"));
+  }
+  if (const auto wrong = is_certified ? judge_certificate(theirs, *tls_->other) : std::nullopt) {
     note_tls_failure(tls_failure::wrong_identity, *wrong);
     return refuse(*wrong);
   }
@@ -219,7 +230,7 @@ void session::greet_dialler(const hello& theirs) {
   if (const auto why = owner_.why_no_clients(); why && theirs.role == peer_role::client)
     return refuse(*why);
   info_.role = theirs.role;
-  if (tls_) info_.shown = shown_by(*tls_);
+  if (tls_) info_.shown = shown_by(*tls_, theirs);
   info_.chan = theirs.chan;
   info_.node = theirs.role == peer_role::peer ? theirs.node : node_id{};
   info_.level = theirs.level;
@@ -254,7 +265,7 @@ void session::greet_listener(const hello& theirs) {
     note_tls_failure(tls_failure::wrong_identity, *forged);
     return conn_.close(close_reason::refused);
   }
-  if (tls_) info_.shown = shown_by(*tls_);
+  if (tls_) info_.shown = shown_by(*tls_, theirs);
   packs_ = theirs.packs;
   info_.level = theirs.level;
   round_trip_.note(shared_.io.now_ns() - hello_ns_);

@@ -7,6 +7,8 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <ctime>
 #include <fstream>
@@ -119,10 +121,10 @@ tl::expected<void, error> check_dates(const X509* c, const std::string& named) {
   return {};
 }
 
-/// What the other side will check: a chain to the authority, for that use. Gives the key that has
-/// signed the certificate.
-tl::expected<std::string, error> check_chain(const tls_files& files, X509_STORE* store,
-                                             const std::vector<x509_ptr>& own, int purpose) {
+/// What the other side will check: a chain to the authority, for that use. Gives that chain.
+tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X509_STORE* store,
+                                                       const std::vector<x509_ptr>& own,
+                                                       int purpose) {
   const stack_ptr rest{sk_X509_new_null()};
   for (std::size_t i = 1; i < own.size(); ++i) sk_X509_push(rest.get(), own[i].get());
   const verify_ptr check{X509_STORE_CTX_new()};
@@ -130,7 +132,12 @@ tl::expected<std::string, error> check_chain(const tls_files& files, X509_STORE*
   X509_STORE_CTX_set_purpose(check.get(), purpose);
   if (X509_verify_cert(check.get()) == 1) {
     const auto* chain = X509_STORE_CTX_get0_chain(check.get());
-    return key_of(sk_X509_value(chain, sk_X509_num(chain) > 1 ? 1 : 0));
+    std::vector<x509_ptr> out(static_cast<std::size_t>(sk_X509_num(chain)));
+    for (std::size_t i = 0; i < out.size(); ++i) {
+      out[i].reset(sk_X509_value(chain, static_cast<int>(i)));
+      X509_up_ref(out[i].get());
+    }
+    return out;
   }
   const auto why = X509_STORE_CTX_get_error(check.get());
   if (why == X509_V_ERR_CERT_HAS_EXPIRED)
@@ -158,6 +165,89 @@ tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
   return *who;
 }
 
+/// It signs the certificates of nodes only: that of a client is of another one, which nodes know.
+bool is_of_a_cluster(const x509_ptr& authority) {
+  std::array<char, 80> name{};
+  X509_NAME_get_text_by_NID(X509_get_subject_name(authority.get()), NID_commonName, name.data(),
+                            name.size());
+  return std::string_view{name.data()}.starts_with("blixard cluster");
+}
+
+// ---------------------------------------------------------------- whom a chain must end in
+
+/// Takes the place of X509_verify_cert for the other side's chain.
+using verifier = std::function<bool(X509_STORE_CTX*)>;
+
+/// The context owns it: connections keep a context alive when these credentials have another one.
+void verify_with(SSL_CTX* context, verifier how) {
+  static const int place = SSL_CTX_get_ex_new_index(
+      0, nullptr, nullptr, nullptr, [](void*, void* kept, CRYPTO_EX_DATA*, int, long, void*) {
+        delete static_cast<verifier*>(kept);
+      });
+  auto* kept = new verifier(std::move(how));
+  SSL_CTX_set_ex_data(context, place, kept);
+  SSL_CTX_set_cert_verify_callback(
+      context,
+      [](X509_STORE_CTX* check, void* f) { return (*static_cast<verifier*>(f))(check) ? 1 : 0; },
+      kept);
+}
+
+/// Verifies up to one of these, whatever the context's own store has.
+bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
+  const stack_ptr trusted{sk_X509_new_null()};
+  for (auto* a : authorities) sk_X509_push(trusted.get(), a);
+  X509_STORE_CTX_set0_trusted_stack(check, trusted.get());
+  X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN);
+  const bool ok = X509_verify_cert(check) == 1;
+  X509_STORE_CTX_set0_trusted_stack(check, nullptr);
+  return ok;
+}
+
+/// Whom a certificate names decides which authorities may have signed it.
+verifier apart_for_clients(std::vector<x509_ptr> theirs) {
+  const auto kept = std::make_shared<const std::vector<x509_ptr>>(std::move(theirs));
+  return [kept](X509_STORE_CTX* check) {
+    const auto who = identity_of(X509_STORE_CTX_get0_cert(check));
+    if (!who || who->as == certified::role::node) return X509_verify_cert(check) == 1;
+    std::vector<X509*> authorities(kept->size());
+    std::ranges::transform(*kept, authorities.begin(), [](const auto& a) { return a.get(); });
+    return ends_in(check, authorities);
+  };
+}
+
+/// Anybody can send the authority's certificate along. It counts as the end of a chain of
+/// signatures only, and never as the node's own.
+bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
+  const auto* sent = X509_STORE_CTX_get0_untrusted(check);
+  std::vector<X509*> named;
+  for (int i = 0; i < sk_X509_num(sent); ++i) {
+    auto* one = sk_X509_value(sent, i);
+    if (X509_cmp(one, X509_STORE_CTX_get0_cert(check)) != 0 &&
+        key_of(one).substr(0, word::part_bytes) == authority)
+      named.push_back(one);
+  }
+  if (ends_in(check, named)) return true;
+  const auto why = X509_STORE_CTX_get_error(check);
+  if (why != X509_V_ERR_CERT_HAS_EXPIRED && why != X509_V_ERR_CERT_NOT_YET_VALID)
+    X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
+  return false;
+}
+
+/// The other side gets all of the chain, with its end: who has a word has no file to find that in.
+bool show(SSL_CTX* context, EVP_PKEY* key, const std::vector<x509_ptr>& own,
+          const std::vector<x509_ptr>& chain) {
+  bool ok = SSL_CTX_use_certificate(context, own.front().get()) == 1 &&
+            SSL_CTX_use_PrivateKey(context, key) == 1;
+  for (std::size_t i = 1; i < own.size(); ++i)
+    ok = ok && SSL_CTX_add1_chain_cert(context, own[i].get()) == 1;
+  for (const auto& one : chain) {
+    const auto is_it = [&](const x509_ptr& c) { return X509_cmp(c.get(), one.get()) == 0; };
+    if (std::ranges::none_of(own, is_it))
+      ok = ok && SSL_CTX_add1_chain_cert(context, one.get()) == 1;
+  }
+  return ok;
+}
+
 std::shared_ptr<SSL_CTX> new_context() {
   std::shared_ptr<SSL_CTX> out{SSL_CTX_new(TLS_method()), SSL_CTX_free};
   auto* c = out.get();
@@ -166,12 +256,14 @@ std::shared_ptr<SSL_CTX> new_context() {
   // The strongest is not needed between machines of one owner, and costs a third more.
   SSL_CTX_set_ciphersuites(
       c, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256");
-  SSL_CTX_set_verify(c, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+  // Who dials may have a word instead of a certificate: its hello is judged (handshake.hpp).
+  SSL_CTX_set_verify(c, SSL_VERIFY_PEER, nullptr);
   // Connections are few and long: no resumption, no tickets, no early data.
   SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(c, 0);
   SSL_CTX_set_options(c, SSL_OP_NO_TICKET);
-  SSL_CTX_set_mode(c, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
+  SSL_CTX_set_mode(
+      c, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
   SSL_CTX_set_max_cert_list(c, 32 * 1024);  // of a stranger
   return out;
 }
@@ -225,23 +317,38 @@ tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_fil
   for (const auto& a : *authorities) X509_STORE_add_cert(store.get(), a.get());
   // An authority that issues for this cluster is trusted as it is, whoever has signed it.
   X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
-  const auto signer = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT);
-  if (!signer) return tl::unexpected(signer.error());
-  if (who->as == certified::role::node)
+  const bool is_node = who->as == certified::role::node;
+  tl::expected<std::vector<x509_ptr>, error> chain;
+  if (is_node || std::ranges::none_of(*authorities, is_of_a_cluster))
+    chain = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT);
+  if (!chain) return tl::unexpected(chain.error());
+  if (is_node)
     if (auto ok = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_SERVER); !ok)
       return tl::unexpected(ok.error());
   SSL_CTX_set_cert_store(context.get(), store.release());
-  bool usable = SSL_CTX_use_certificate(context.get(), first) == 1 &&
-                SSL_CTX_use_PrivateKey(context.get(), key->get()) == 1;
-  for (std::size_t i = 1; i < own->size(); ++i)
-    usable = usable && SSL_CTX_add1_chain_cert(context.get(), (*own)[i].get()) == 1;
-  if (!usable) {
+  if (files.of_cluster) {
+    tl::expected<std::vector<x509_ptr>, error> of_clients;
+    if (!files.clients_ca.empty()) of_clients = certificates(files.clients_ca, "tls-ca");
+    if (!of_clients) return tl::unexpected(of_clients.error());
+    verify_with(context.get(), apart_for_clients(std::move(*of_clients)));
+  }
+  if (!show(context.get(), key->get(), *own, *chain)) {
     const char* said = ERR_reason_error_string(ERR_peek_error());
     return refuse("tls-cert: " + files.cert + " cannot be used: " + (said != nullptr ? said : "?"),
                   "ECDSA P-256 is what `blixard certs` makes");
   }
   return loaded{std::move(context), *who, end_of(first), key_of(first),
-                signer->substr(0, word::part_bytes)};
+                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, word::part_bytes)};
+}
+
+std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority) {
+  loaded only;
+  only.context = new_context();
+  only.authority = std::move(authority);
+  verify_with(only.context.get(), [named = only.authority](X509_STORE_CTX* check) {
+    return leads_up_to(check, named);
+  });
+  return std::shared_ptr<tls_credentials>(new tls_credentials({}, {}, std::move(only), {}));
 }
 
 tl::expected<std::shared_ptr<tls_credentials>, error> tls_credentials::load(
@@ -312,7 +419,7 @@ void tls_credentials::renew(std::uint64_t now_ns) {
 tls_credentials::stamps tls_credentials::look(const tls_files& files) noexcept {
   stamps out{};
   std::size_t i = 0;
-  for (const auto* path : {&files.ca, &files.cert, &files.key}) {
+  for (const auto* path : {&files.ca, &files.cert, &files.key, &files.clients_ca}) {
     struct stat s {};
     if (::stat(path->c_str(), &s) == 0)
       out[i] = {static_cast<std::int64_t>(s.st_size), static_cast<std::int64_t>(s.st_ino),

@@ -11,6 +11,12 @@
 // and what was loaded goes on. Connections that are open stay as they are. Limit: no revocation
 // lists; who must be kept out at once needs a new authority.
 //
+// Whom the other side's chain must end in:
+//
+//   the users' own files         `ca`, for nodes and clients alike
+//   the cluster's (of_cluster)   `ca` for a node, `clients_ca` for a client
+//   a word, and no files         the key that the word names, above a node's certificate
+//
 // Any thread.
 #pragma once
 
@@ -52,7 +58,7 @@ class tls_credentials {
       tls_files files, std::optional<node_id> self, event_fn on_event = {});
 
   /// Of a client that has a word and no files: it shows no certificate, and talks only to nodes
-  /// whose chains have the authority of that word (word::authority).
+  /// whose chains lead up to the authority of that word (word::authority). It has no identity.
   [[nodiscard]] static std::shared_ptr<tls_credentials> trusting(std::string authority);
 
   tls_credentials(const tls_credentials&) = delete;
@@ -72,7 +78,7 @@ class tls_credentials {
 
  private:
   // Size, inode and time of change of each file.
-  using stamps = std::array<std::array<std::int64_t, 4>, 3>;
+  using stamps = std::array<std::array<std::int64_t, 4>, 4>;
 
   struct loaded {
     std::shared_ptr<ssl_ctx_st> context;

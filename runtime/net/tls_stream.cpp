@@ -13,6 +13,7 @@
 #include "messages/check.hpp"
 #include "messages/frame.hpp"
 #include "runtime/net/tls_credentials.hpp"
+#include "runtime/net/word.hpp"
 
 namespace blixard::net {
 namespace {
@@ -230,12 +231,16 @@ bool tls_stream::shake() {
 }
 
 void tls_stream::check_identity() {
-  X509* certificate = SSL_get1_peer_certificate(ssl_);
-  CHECK(certificate != nullptr);  // SSL_VERIFY_FAIL_IF_NO_PEER_CERT
+  X509* certificate = SSL_get0_peer_certificate(ssl_);
+  if (certificate == nullptr) {
+    if (options_.dials) refuse(tls_failure::no_certificate, "it has no certificate");
+    return;
+  }
   auto who = identity_of(certificate);
   outcome_->key = key_of(certificate);
   outcome_->certificate_ends = end_of(certificate);
-  X509_free(certificate);
+  if (const auto* chain = SSL_get0_verified_chain(ssl_); sk_X509_num(chain) > 1)
+    outcome_->authority = key_of(sk_X509_value(chain, 1)).substr(0, word::part_bytes);
   if (!who)
     return refuse(tls_failure::wrong_identity, "its certificate does not name a node or a client",
                   "a subject alternative name URI:blixard://node/ID or URI:blixard://client/NAME "
@@ -429,6 +434,9 @@ void tls_stream::note_verification(long code) {
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return refuse(tls_failure::expired, "its certificate is not valid yet",
                     "set the clocks of both hosts right");
+    case X509_V_ERR_CERT_REJECTED:  // tls_credentials::trusting
+      return refuse(tls_failure::untrusted, "it is not a node of the cluster that this word is for",
+                    "check the address, or ask an admin of that cluster for a new word");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:

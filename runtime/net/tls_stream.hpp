@@ -11,7 +11,8 @@
 //
 // The handshake happens inside the first reads and writes. Nothing of the caller's leaves, and
 // nothing is handed to it, before the other side's certificate was verified: chain, dates, use, and
-// whose it is. `tls_outcome` then says who that is, or what was wrong, in words for a person.
+// whose it is; only who dials may have none. `tls_outcome` then says who that is, or what was
+// wrong, in words for a person.
 //
 // End: close_notify, then the end of the TCP stream. Without the first the stream was cut
 // (io_status::cut): whoever sits between could have done that. Each direction ends alone.
@@ -49,10 +50,12 @@ struct tls_problem {
 
 /// What became of a handshake; outlives the stream.
 struct tls_outcome {
-  std::optional<certified> other;     // once the handshake is done
+  // Once the handshake is done. A dialler always has one then; a listener has none of a dialler
+  // without a certificate, whose hello must have a token.
+  std::optional<certified> other;
   std::string key;                    // with `other`, as proof's
   std::int64_t certificate_ends = 0;  // the same
-  std::string authority;  // with `other`: the hash of the key that has signed its certificate
+  std::string authority;  // with `other`: the key that has signed it, as word::authority
   std::optional<tls_problem> problem;  // before `other`: refused; after: the stream broke
 };
 

@@ -32,6 +32,38 @@ TEST(tls_identity, is_a_node_id_or_the_name_of_a_client_and_nothing_else) {
     EXPECT_EQ(parse_identity(text), std::nullopt) << text;
 }
 
+/// Whom a certificate names that has exactly these bytes as its URI.
+std::optional<certified> named_by(const std::string& uri) {
+  const std::shared_ptr<X509> certificate{X509_new(), X509_free};
+  const std::shared_ptr<GENERAL_NAMES> names{GENERAL_NAMES_new(), GENERAL_NAMES_free};
+  auto* text = ASN1_IA5STRING_new();
+  ASN1_STRING_set(text, uri.data(), static_cast<int>(uri.size()));
+  auto* name = GENERAL_NAME_new();
+  GENERAL_NAME_set0_value(name, GEN_URI, text);
+  sk_GENERAL_NAME_push(names.get(), name);
+  EXPECT_EQ(X509_add1_ext_i2d(certificate.get(), NID_subject_alt_name, names.get(), 0, 0), 1);
+  return identity_of(certificate.get());
+}
+
+TEST(tls_identity, no_byte_in_a_certificate_makes_one_name_of_another) {
+  const std::string client = "blixard://client/";
+  for (int byte = 0; byte < 256; ++byte) {
+    const std::string c(1, static_cast<char>(byte));
+    const bool is_digit = byte >= '0' && byte <= '9';
+    const bool is_plain = is_digit || (byte >= 'a' && byte <= 'z');
+    for (const auto& name : {c, c + "ops", "ops" + c, "ops" + c + "x"}) {
+      const auto who = named_by(client + name);
+      ASSERT_EQ(who.has_value(), is_plain || name == "ops-x") << byte;
+      EXPECT_EQ(who ? who->name : name, name);
+    }
+    EXPECT_EQ(named_by("blixard://node/1" + c).has_value(), is_digit) << byte;
+  }
+  for (const auto* name : {"%6fps", "ops/../root", "../node/1", "\u043eps", "ops\u200b"})
+    EXPECT_EQ(named_by(client + name), std::nullopt) << name;
+  EXPECT_EQ(named_by(client + std::string(63, 'a')).value().name, std::string(63, 'a'));
+  EXPECT_EQ(named_by(client + std::string(64, 'a')), std::nullopt);
+}
+
 TEST(tls_identity, is_the_only_one_of_its_scheme) {
   const auto among = [](std::vector<std::string> uris) { return identity_among(uris); };
   EXPECT_EQ(among({}), std::nullopt);

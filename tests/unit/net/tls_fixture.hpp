@@ -59,9 +59,9 @@ struct issued {
 
 class authority {
  public:
-  explicit authority(const certificate_wish& own = {}) {
+  explicit authority(const certificate_wish& own = {}, const char* name = "authority") {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
-    self_.certificate = sign(own, *self_.key, "authority", "critical,CA:TRUE");
+    self_.certificate = sign(own, *self_.key, name, "critical,CA:TRUE");
   }
   /// One that issues for another one.
   explicit authority(const authority* above) {
@@ -82,6 +82,8 @@ class authority {
   }
   [[nodiscard]] std::string pem() const { return self_.certificate_pem(); }
   [[nodiscard]] X509* certificate() const { return self_.certificate.get(); }
+  /// As a word has it.
+  [[nodiscard]] std::string in_a_word() const { return key_of(certificate()).substr(0, 16); }
 
  private:
   std::shared_ptr<X509> sign(const certificate_wish& wish, EVP_PKEY& key, const char* name,

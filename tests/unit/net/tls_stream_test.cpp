@@ -392,6 +392,104 @@ TEST(tls_stream, who_is_not_accepted_gets_nothing_and_both_sides_say_why) {
   }
 }
 
+// ---------------------------------------------------------------- words, the cluster's authority
+
+std::shared_ptr<SSL_CTX> with_word_of(const authority& ca) {
+  return tls_credentials::trusting(ca.in_a_word())->context(1);
+}
+
+/// Sends these behind its own certificate, whether they have signed it or not.
+std::shared_ptr<SSL_CTX> showing(const authority& ca, const issued& own,
+                                 const std::vector<X509*>& behind) {
+  auto out = context_of(ca, &own);
+  SSL_CTX_set_verify(out.get(), SSL_VERIFY_PEER, nullptr);
+  for (auto* one : behind) SSL_CTX_add1_chain_cert(out.get(), one);
+  return out;
+}
+
+TEST(tls_stream, who_has_a_word_shows_no_certificate_and_learns_the_authority_of_the_node) {
+  const cluster c;
+  pair_of p(with_word_of(c.ca), credentials_of(c.ca, c.two)->context(1));
+  p.shake();
+  EXPECT_EQ(p.b.heard, "hello");
+  EXPECT_EQ(p.a.outcome->other, parse_identity("blixard://node/2"));
+  EXPECT_EQ(p.a.outcome->authority, c.ca.in_a_word());
+  EXPECT_FALSE(p.b.outcome->other || p.b.outcome->problem);
+}
+
+TEST(tls_stream, a_word_of_any_authority_in_the_chain_is_good_and_learns_the_newest) {
+  const authority first, second(&first);
+  const files f;
+  const auto own = second.node(2);
+  auto where = f.put(first, own);
+  f.write("own.pem", own.certificate_pem() + second.pem());
+  const auto node = tls_credentials::load(where, node_id{2}).value();
+  EXPECT_EQ(node->authority(), second.in_a_word());
+  for (const auto* named : {&first, &second}) {
+    pair_of p(with_word_of(*named), node->context(1));
+    p.shake();
+    EXPECT_EQ(p.b.heard, "hello");
+    EXPECT_EQ(p.a.outcome->authority, second.in_a_word());
+  }
+}
+
+TEST(tls_stream, who_has_a_word_says_nothing_to_one_that_its_authority_has_not_signed) {
+  const authority ca, other, later(&ca);
+  const auto stranger = other.node(2), ours = ca.node(2), client = ca.client("ops");
+  const auto old = ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
+  const char* foreign = "not a node of the cluster that this word is for";
+  const auto refuses = [](const std::string& named, const std::shared_ptr<SSL_CTX>& node,
+                          tls_failure what, const char* says) {
+    pair_of p(tls_credentials::trusting(named)->context(1), node);
+    p.shake();
+    EXPECT_EQ(p.b.heard, "");
+    expect_problem(p.a, what, says, says);
+  };
+  const auto untrusted = tls_failure::untrusted;
+  refuses(ca.in_a_word(), showing(other, stranger, {other.certificate()}), untrusted, foreign);
+  refuses(ca.in_a_word(), showing(other, stranger, {ca.certificate()}), untrusted, foreign);
+  refuses(ca.in_a_word(), showing(other, stranger, {other.certificate(), ca.certificate()}),
+          untrusted, foreign);
+  refuses(later.in_a_word(), showing(ca, ours, {ca.certificate(), later.certificate()}), untrusted,
+          foreign);
+  refuses(key_of(ours.certificate.get()).substr(0, 16), showing(ca, ours, {ours.certificate.get()}),
+          untrusted, foreign);
+  refuses("", showing(ca, ours, {ca.certificate()}), untrusted, foreign);
+  refuses(ca.in_a_word(), showing(ca, client, {ca.certificate()}), tls_failure::wrong_identity,
+          "not of a node");
+  refuses(ca.in_a_word(), showing(ca, old, {ca.certificate()}), tls_failure::expired, "expired");
+}
+
+TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_clients_only) {
+  const authority own({}, "blixard cluster 1"), users, next_users;
+  const files f;
+  auto where = f.put(own, own.node(2));
+  where.of_cluster = true;
+  const auto without = tls_credentials::load(where, node_id{2}).value();
+  where.clients_ca = f.write("users.pem", users.pem());
+  const auto node = tls_credentials::load(where, node_id{2}).value();
+  const auto gets_in = [&](const issued& who, const std::shared_ptr<SSL_CTX>& at) {
+    pair_of p(context_of(own, &who), at);
+    p.shake();
+    return p.b.heard == "hello";
+  };
+  EXPECT_TRUE(gets_in(own.node(1), node->context(1)));
+  EXPECT_TRUE(gets_in(users.client("ops"), node->context(1)));
+  EXPECT_FALSE(gets_in(own.client("ops"), node->context(1)));
+  EXPECT_FALSE(gets_in(users.node(1), node->context(1)));
+  EXPECT_FALSE(gets_in(own.client("ops"), without->context(1)));
+  EXPECT_FALSE(gets_in(users.client("ops"), without->context(1)));
+
+  pair_of person(credentials_of(own, users.client("ops"))->context(1), node->context(1));
+  person.shake();
+  EXPECT_EQ(person.b.outcome->other, parse_identity("blixard://client/ops"));
+
+  f.write("users.pem", next_users.pem());
+  const auto renewed = node->context(2'000'000'000);
+  EXPECT_TRUE(gets_in(next_users.client("ops"), renewed));
+  EXPECT_FALSE(gets_in(users.client("ops"), renewed));
+}
+
 TEST(tls_stream, one_that_speaks_frames_is_answered_in_plain_and_refused) {
   const cluster c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));

@@ -140,6 +140,14 @@ TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
   EXPECT_GT(tls_failures(q.listener, tls_failure::wrong_identity), 0u);
 }
 
+TEST(tls_transport, nobody_is_a_peer_without_a_certificate) {
+  const authority ca;
+  const quarrel q(tls_credentials::trusting(ca.in_a_word()), credentials_of(ca, ca.node(2)));
+  expect_in(q.dialler_hears(), "it requires a certificate");
+  expect_in(q.listener_tells(), "it has no certificate");
+  EXPECT_GT(tls_failures(q.listener, tls_failure::no_certificate), 0u);
+}
+
 TEST(tls_transport, a_node_speaks_for_itself_only) {
   const authority ca;
   const quarrel q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
