@@ -48,7 +48,8 @@ class maker final : public caf::blocking_actor {
                                    }};
     // Who the members were means nothing to the cluster that is made of it.
     auto done = file.start({.index = of_.view.index(), .term = of_.view.term()});
-    const bool whole = of_.view.write({facts_.cluster, {}}, [&](std::span<const std::byte> bytes) {
+    const state::snapshot_context context{.cluster = facts_.cluster, .conf = {}, .is_backup = true};
+    const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
       done = file.append(bytes);
       pace.rest_when_due();
       return piece_.size() < backups::piece_bytes || (answer(false), is_asked_again());

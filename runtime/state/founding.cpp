@@ -18,6 +18,7 @@
 #include "runtime/base/planted_founding.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/founding.hpp"
+#include "runtime/state/hosts.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -37,6 +38,7 @@ class founder : at_work {
     if (level() < limits::level) vms_and_nodes.set_level(limits::level);
     for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
     doubt_loose_disks();
+    if (!how_.keeps_directory) forget_hosts(*this);
     for (const node_id id : all_nodes()) {
       name_removals(id);
       name_end(id);

@@ -14,6 +14,7 @@
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/hosts.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/pieces.hpp"
@@ -161,6 +162,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_removed(old && old->removed());
   now.set_state(state_while_there(now));
   if (now.address().empty() && old) now.set_address(old->address());
+  if (level() >= rights_level) now.set_key(old ? old->key() : "");  // no node's own to say
   if (level() != 0) {  // what it keeps and is to delete has nothing to do with a restart
     now.clear_kept();
     now.clear_removals();
@@ -552,6 +554,7 @@ void write_node(const node_usage& n, pb::Node& out) {
 void learn_members(const at_work& w, const pb::ConfChange& change) {
   node_commands{w}.learn_address(change);
   node_commands{w}.forget_removed(change);
+  follow_members(w, change);
 }
 
 void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& answer) {

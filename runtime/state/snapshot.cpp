@@ -3,6 +3,7 @@
 #include <google/protobuf/io/coded_stream.h>
 
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "runtime/base/planted.hpp"
@@ -17,6 +18,7 @@ struct snapshot_view::parts {
   blixard::term applied_term;
   std::uint64_t next_vm_id = 0;
   hash128 digest;
+  hash128 of_authorities;  // their part of it
   copies_of<all_tables>::type tables;
 };
 
@@ -54,7 +56,9 @@ pb::SnapshotRecord header_of(const snapshot_view::parts& p, const snapshot_conte
   h.set_format(format_version);
   h.set_applied(p.applied.value());
   h.set_applied_term(p.applied_term.value());
-  h.set_digest(to_hex(p.digest));
+  auto digest = p.digest;
+  if (context.is_backup) digest -= p.of_authorities;
+  h.set_digest(to_hex(digest));
   h.set_next_vm_id(p.next_vm_id);
   h.set_round_robin(fleet_of(p).inventory.round_robin.value());
   h.set_cluster_id(context.cluster.value());
@@ -99,7 +103,10 @@ blixard::term snapshot_view::term() const noexcept { return parts_->applied_term
 bool snapshot_view::write(const snapshot_context& context, const byte_sink& sink) const {
   record_writer out{sink};
   out.add(header_of(*parts_, context));
-  std::apply([&](const auto&... table) { (table.write(out), ...); }, parts_->tables);
+  const auto add = [&]<class Copy>(const Copy& table) {
+    if (!context.is_backup || !std::is_same_v<Copy, authority_table::copy>) table.write(out);
+  };
+  std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
   return out.flush();
 }
 
@@ -125,6 +132,7 @@ snapshot_view machine::tables::view() const {
   p->applied_term = applied_term;
   p->next_vm_id = next_vm_id;
   p->digest = digest();
+  p->of_authorities = std::get<authority_table>(all).sum();
   p->tables = std::apply([](const auto&... table) { return std::tuple{table.frozen()...}; }, all);
   if (planted(bug::sessions_lost)) {
     p->digest -= sessions.sum();
