@@ -20,14 +20,23 @@ class bridge final : public net::transport_handler {
   using disk_writer = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
   /// `on_end`: this node's cluster has ended, and why.
   using end_fn = std::function<void(const std::string&)>;
-  explicit bridge(const links& to, disk_writer on_disk = {}, end_fn on_end = {})
-      : to_(to), on_disk_(std::move(on_disk)), on_end_(std::move(on_end)) {}
+  /// `on_void`: the connections that `on_disk` got from that node are to end.
+  using void_fn = std::function<void(node_id)>;
+  explicit bridge(const links& to, disk_writer on_disk = {}, end_fn on_end = {},
+                  void_fn on_void = {})
+      : to_(to),
+        on_disk_(std::move(on_disk)),
+        on_end_(std::move(on_end)),
+        on_void_(std::move(on_void)) {}
 
   void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
     post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}, from.shown});
   }
   void on_stream(const net::connection_info& c, std::unique_ptr<net::byte_stream> s) override {
     if (on_disk_) on_disk_(c.node, std::move(s));
+  }
+  void on_streams_void(node_id peer) override {
+    if (on_void_) on_void_(peer);
   }
   void on_connected(const net::connection_info& c) override {
     // Who has no certificate may have nothing at all, and is not to keep a place by saying nothing.
@@ -72,6 +81,7 @@ class bridge final : public net::transport_handler {
   const links& to_;
   const disk_writer on_disk_;
   const end_fn on_end_;
+  const void_fn on_void_;
 };
 
 }  // namespace blixard::actors

@@ -128,11 +128,13 @@ void node_state::add_members(pb::Answer& answer) const {
     m.set_node(facts_.self.value());
     m.set_address(self_->address());
   }
+  const auto known = machine_.for_doors();
   machine_.inventory()->nodes.for_each([&](const state::node_usage& n) {
     if (n.facts->state() == pb::NODE_LEFT) return;
     auto& m = *joined.add_members();
     m.set_node(n.id.value());
     m.set_address(n.facts->address());
+    if (!n.facts->removed()) m.set_key(known.noted_key(n.id));
   });
 }
 

@@ -59,7 +59,8 @@ router::router(caf::actor_config& config, host* where, const links& to, shared_f
   if (facts.tls) door_.own_key = facts.tls->key();
   set_exception_handler(must_not_throw("router"));
   std::random_device dice;
-  last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
+  key_question_ = last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
+  begin_with_keys();
   auto& r = *facts.registry;
   for (unsigned c = 0; c < priority_count; ++c) {
     const auto& lane = lanes_.counters(static_cast<priority>(c));
@@ -113,6 +114,7 @@ std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
 
 void router::receive(inbound& in) {
   follow_rights();
+  if (in.peer && in.shown && !sift(in)) return;
   if (in.peer) heard_on_[in.peer] = in.connection;
   auto* const client = in.peer ? nullptr : &guest_of(in);
   for (auto& f : in.frames) {
@@ -629,6 +631,7 @@ void router::tick() {
   expire();
   release_held();  // a leader that was known but not connected may be by now
   watch_door();
+  watch_keys();
   publish_links();
 }
 

@@ -41,6 +41,7 @@
 #include "runtime/routing/inbound_budget.hpp"
 #include "runtime/routing/lanes.hpp"
 #include "runtime/routing/open_requests.hpp"
+#include "runtime/routing/peer_keys.hpp"
 
 namespace blixard::actors {
 
@@ -177,6 +178,16 @@ class router final : public hosted<router_actor::base> {
   [[nodiscard]] origin origin_of(const arrival& a) const;
   [[nodiscard]] std::uint64_t now() const noexcept;
 
+  // --- router_keys.cpp
+  void begin_with_keys();
+  void note_keys_of_state();
+  void follow_keys(const routing::peer_keys::news& changed);
+  /// Takes out what does not count, of a peer with a certificate. False: its connection does not.
+  [[nodiscard]] bool sift(inbound& in);
+  [[nodiscard]] bool is_about_a_key(const inbound& in, const frame& f);
+  void doubt_by_configuration();
+  void watch_keys();
+
   // --- router_door.cpp
   [[nodiscard]] bool is_from_member(const arrival& a);
   void follow_rights();
@@ -220,6 +231,8 @@ class router final : public hosted<router_actor::base> {
   std::unordered_map<node_id, std::string> members_;
   std::unordered_set<node_id> removed_;                  // of these: no members any more
   std::unordered_map<node_id, connection_id> heard_on_;  // where a peer's frames came in last
+  routing::peer_keys keys_;
+  request_id key_question_;  // of all questions about nodes; no forwarded request has it
   door_facts door_;
   std::uint64_t rights_version_ = 0;  // shared_facts', that door_ has
   std::uint64_t door_version_ = 1;    // counts up with each change of door_

@@ -35,8 +35,9 @@ bool is_about_keys(subject about) {
 
 // ---------------------------------------------------------------- peers
 
-/// Any certificate of a node opens the door to a peer: a new member is not known everywhere when it
-/// comes, and one that was removed has to hear that. What they ask for does not count.
+/// Not every peer that gets in is a member here (router_keys.cpp): a new one is not known
+/// everywhere when it comes, and one that was removed has to hear that. What they ask for does not
+/// count.
 bool router::is_from_member(const arrival& a) {
   if (!is_request(a.frame->header().kind)) return true;
   const bool is_known = io_ == nullptr || io_->is_member(a.peer);
@@ -64,6 +65,7 @@ void router::follow_rights() {
   door_.known = facts_.rights.load();
   if (const auto raft = facts_.raft.load()) door_.conf = raft->conf;
   ++door_version_;
+  note_keys_of_state();
 }
 
 router::guest& router::guest_of(const inbound& in) {

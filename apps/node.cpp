@@ -196,7 +196,8 @@ class node {
                          [](const std::string& why) {
                            // Its VMs run until its lease ends, which nobody renews.
                            fatal(static_cast<int>(exit_code::foreign_data), why);
-                         }};
+                         },
+                         [this](node_id writer) { receiver_.end_those_of(writer); }};
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
   std::unique_ptr<metrics::exposer> exposer_;
@@ -300,6 +301,8 @@ start_result<void> node::join_if_needed() {
       if (auto started = start_over(disk_, ticket->term); !started)
         return tl::unexpected(started.error());
     }
+    if (auto ok = tls_ ? save_keys(config_.data_dir, *ticket) : start_result<void>{}; !ok)
+      return ok;
     if (auto r = disk_.store->set_cluster(ticket->cluster); !r)
       return tl::unexpected(start_error{storage::exit_code(r.error().code), r.error().message});
     disk_.cluster = ticket->cluster;

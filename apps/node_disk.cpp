@@ -195,7 +195,12 @@ admission_ticket ticket_from(const pb::Answer& a, bool was_member) {
                      .members = {},
                      .was_member = was_member,
                      .term = blixard::term{a.term()}};
-  for (const auto& m : a.joined().members()) t.members.push_back({node_id{m.node()}, m.address()});
+  routing::peer_keys::notes keys;
+  for (const auto& m : a.joined().members()) {
+    t.members.push_back({node_id{m.node()}, m.address()});
+    keys[node_id{m.node()}].key = m.key();
+  }
+  t.keys.hear_all(log_index{a.index()}, std::move(keys));
   return t;
 }
 
@@ -275,6 +280,13 @@ void save_peers(const std::string& data_dir, const std::vector<actors::member_ad
   for (const auto& m : members) json[to_string(m.id)] = m.address;
   // A hint: where it fails, the next change tries again.
   (void)write_file(peers_path(data_dir), json.dump() + "\n", false);
+}
+
+start_result<void> save_keys(const std::string& data_dir, const admission_ticket& ticket) {
+  const auto written =
+      write_file(data_dir + routing::peer_keys_file, ticket.keys.encode(ticket.cluster), true);
+  if (!written) return fail(exit_code::no_space, written.error().message);
+  return {};
 }
 
 start_result<void> start_over(node_disk& disk, blixard::term known) {

@@ -11,6 +11,7 @@
 #include "runtime/base/config.hpp"
 #include "runtime/net/tls_credentials.hpp"
 #include "runtime/raft/types.hpp"
+#include "runtime/routing/peer_keys.hpp"
 #include "runtime/state/machine.hpp"
 #include "runtime/storage/file_system.hpp"
 #include "runtime/storage/store.hpp"
@@ -67,7 +68,12 @@ struct admission_ticket {
   /// is lost, in terms up to this one.
   bool was_member = false;
   blixard::term term;
+  routing::peer_keys keys{};
 };
+
+/// Durably: until it has the cluster's state, and as a witness, a node knows its peers by these.
+[[nodiscard]] start_result<void> save_keys(const std::string& data_dir,
+                                           const admission_ticket& ticket);
 
 /// For a node that comes back with an empty disk: durably, everything that it once acknowledged or
 /// voted, in terms up to `known`, is lost. It runs as one whose log is damaged, and counts again

@@ -39,6 +39,13 @@ void receiver::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
   keepers_.pop_back();
 }
 
+void receiver::end_those_of(node_id writer) {
+  const std::scoped_lock lock{mutex_};
+  for (const auto& k : keepers_)
+    if (k->writer() == writer) k->end();
+  changed_.notify_all();
+}
+
 std::size_t receiver::connections() const {
   const std::scoped_lock lock{mutex_};
   return keepers_.size();

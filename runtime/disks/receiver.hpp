@@ -46,6 +46,9 @@ class receiver final : keeper_owner {
   /// Any thread; returns at once.
   void serve(node_id from, std::unique_ptr<net::byte_stream> stream);
 
+  /// Ends the connections of that node. Any thread; returns at once.
+  void end_those_of(node_id writer);
+
   /// Nobody from elsewhere writes to this disk (id in text) from now on, as long as the result is
   /// held: it is the copy's lock, and may be inherited. Waits for the last write. Errors: conflict
   /// (somebody here has it), unavailable (a write does not end), those of the disk.

@@ -9,6 +9,8 @@
 namespace blixard::net {
 namespace {
 
+using routing::peer_standing;
+
 constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t ping_key = 1;  // a newer ping or its answer replaces a waiting one
 constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
@@ -79,6 +81,14 @@ std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& their
   const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
   return std::make_shared<const proof>(
       proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
+}
+
+// Both of the two may read it.
+error not_noted(node_id self, node_id peer) {
+  return make_error(
+      errc::unauthenticated,
+      "node " + to_string(self) + " does not know node " + to_string(peer) + " by this key",
+      "if it has just joined, it gets in as soon as a member confirms the key");
 }
 
 // A ping is an empty hello on an open connection; the request id carries the sender's clock and
@@ -225,8 +235,15 @@ void session::greet_dialler(const hello& theirs) {
     note_tls_failure(tls_failure::wrong_identity, *wrong);
     return refuse(*wrong);
   }
-  if (misses_us(theirs, identity_of(config_))) owner_.on_missed(*this, theirs.cluster);
+  const auto is = standing_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
+  if (is == peer_standing::member && misses_us(theirs, identity_of(config_)))
+    owner_.on_missed(*this, theirs.cluster);
   if (const auto wrong = judge_dialler(theirs, identity_of(config_))) return refuse(*wrong);
+  if (is == peer_standing::stranger) {
+    const auto why = not_noted(config_.self, theirs.node);
+    note_tls_failure(tls_failure::wrong_identity, why);
+    return refuse(why);
+  }
   if (const auto why = owner_.why_no_clients(); why && theirs.role == peer_role::client)
     return refuse(*why);
   info_.role = theirs.role;
@@ -246,6 +263,11 @@ void session::greet_dialler(const hello& theirs) {
   announce();
 }
 
+/// Without TLS, and of a client, there is nothing to ask.
+peer_standing session::standing_of(node_id peer) {
+  return tls_ && peer ? owner_.standing_of(peer, tls_->key) : peer_standing::member;
+}
+
 void session::hand_over() {
   auto stream = conn_.hand_over();
   if (!stream) return;
@@ -254,9 +276,13 @@ void session::hand_over() {
 }
 
 void session::greet_listener(const hello& theirs) {
-  const auto wrong = judge_listener(theirs, identity_of(config_), info_.node);
-  const auto forged = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt;
-  // Whose word would end this node has to be who it says.
+  auto wrong = judge_listener(theirs, identity_of(config_), info_.node);
+  auto forged = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt;
+  const auto is = standing_of(info_.node);
+  if (!forged && is == peer_standing::stranger) forged = not_noted(config_.self, info_.node);
+  // Whose word would end this node has to be who it says, and a member.
+  if (wrong && wrong->code == errc::conflict && is == peer_standing::removed)
+    wrong->code = errc::permission_denied;
   if (wrong && !(forged && wrong->code == errc::conflict)) {
     owner_.on_refused(*this, *wrong);
     return conn_.close(close_reason::refused);

@@ -14,6 +14,7 @@
 #include "runtime/net/round_trip.hpp"
 #include "runtime/net/tls_stream.hpp"
 #include "runtime/net/transport_types.hpp"
+#include "runtime/routing/peer_keys.hpp"
 
 namespace blixard::net {
 
@@ -31,6 +32,8 @@ class session;
 /// What a session wants from whoever opened it. It must not be deleted from inside these.
 class session_owner {
  public:
+  /// Of a peer whose certificate has that id and that key.
+  [[nodiscard]] virtual routing::peer_standing standing_of(node_id, const std::string& key) = 0;
   /// It was accepted, and its hello is right: whether there is room for it.
   [[nodiscard]] virtual bool let_in(session&) = 0;
   /// Whether one that is refused may stay until it has read why.
@@ -100,6 +103,7 @@ class session final : public connection_owner {
   void greet(const frame& first);
   void greet_dialler(const hello& theirs);
   void greet_listener(const hello& theirs);
+  [[nodiscard]] routing::peer_standing standing_of(node_id peer);
   void hand_over();
   void refuse(const error& why);
   void note_tls_failure(tls_failure what, const error& why);

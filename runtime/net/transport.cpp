@@ -270,6 +270,13 @@ void transport::close(connection_id id) {
   if (session* s = find(id)) s->close(close_reason::local);
 }
 
+void transport::key_replaced(node_id id) {
+  for_each_session([id](session& s) {
+    if (s.announced() && s.info().node == id) s.close(close_reason::replaced);
+  });
+  handler_.on_streams_void(id);
+}
+
 void transport::set_level(std::uint32_t level) {
   if (std::exchange(config_.level, level) >= level) return;
   for_each_session([level](session& s) {

@@ -67,6 +67,13 @@ class transport final : io_handler, turn_hook, session_owner {
   /// Members of these clusters are told that they must end (handshake.hpp).
   void set_ended(std::vector<cluster_id> clusters) { config_.ended = std::move(clusters); }
 
+  /// With TLS: asked at each handshake with a peer, in and out. A stranger gets no connection, and
+  /// only a member's word ends this node. Until this is called all are members.
+  using peer_judge = std::function<routing::peer_standing(node_id, const std::string& key)>;
+  void judge_peers_by(peer_judge judge) { judge_ = std::move(judge); }
+  /// Ends that peer's connections and streams: they were let in with a key that counts no more.
+  void key_replaced(node_id id);
+
   /// Adds a peer or changes its address; dials MAIN. Nothing happens for the node itself or where
   /// nothing changed.
   void set_peer(node_id id, const address& where) { dialler_.set_peer(id, where); }
@@ -129,6 +136,9 @@ class transport final : io_handler, turn_hook, session_owner {
   static constexpr std::uint64_t place_mask = (std::uint64_t{1} << place_bits) - 1;
 
   // What sessions tell and ask.
+  routing::peer_standing standing_of(node_id id, const std::string& key) override {
+    return judge_ ? judge_(id, key) : routing::peer_standing::member;
+  }
   bool let_in(session& s) override { return doorkeeper_.let_in(s); }
   bool may_wait_until_told(session& s) override { return doorkeeper_.may_wait_until_told(s); }
   void on_missed(session& s, cluster_id by) override;
@@ -161,6 +171,7 @@ class transport final : io_handler, turn_hook, session_owner {
   connection_shared shared_;
   dialler dialler_;
   doorkeeper doorkeeper_;
+  peer_judge judge_;
   tls_scratch tls_scratch_;       // empty without TLS
   std::string tls_plain_answer_;  // to one that speaks without TLS
   cluster_id missed_by_;          // last, see missed_by()

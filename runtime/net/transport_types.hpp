@@ -58,6 +58,8 @@ class transport_handler {
   /// A peer has dialled channel::disk and was greeted: the loop is done with the connection, and
   /// whoever takes it goes on, in a thread of its own (byte_stream::move_to). Dropped: closed.
   virtual void on_stream(const connection_info&, std::unique_ptr<byte_stream>) {}
+  /// The streams that this peer has dialled so far count no more (transport::key_replaced).
+  virtual void on_streams_void(node_id /*peer*/) {}
   /// The first attempt to reach a peer failed; the transport keeps trying. Not called for a peer
   /// that was reached before: that one was lost.
   virtual void on_unreachable(node_id /*peer*/, const address&) {}

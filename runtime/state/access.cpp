@@ -182,7 +182,7 @@ std::optional<error> machine::refusal_of(const pb::Query& query) const {
 
 rights_view machine::for_doors() const {
   return {inventory(), rows(*t_).items(), std::get<token_table>(t_->all).items(),
-          std::get<authority_table>(t_->all).items()};
+          std::get<authority_table>(t_->all).items(), applied_index()};
 }
 
 hash128 machine::rights_stamp() const noexcept {

@@ -16,6 +16,7 @@ struct rights_view {
   access_table::tree names;
   token_table::tree tokens;
   authority_table::tree authorities;
+  log_index index{};  // that was applied
 
   /// Somebody has said who may do what, or the cluster lets its hosts in itself.
   [[nodiscard]] bool is_in_force() const noexcept { return !names.empty() || !authorities.empty(); }

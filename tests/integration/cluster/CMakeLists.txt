@@ -27,6 +27,7 @@ if(TARGET blixard)
   cluster_test(disk_test 600 2)
   cluster_test(hotpath_test 300 1)
   cluster_test(tls_test 600 2)
+  cluster_test(keys_test 600 1)
   # The longest begin before the others: else the machine waits for one of them in the end.
   set_tests_properties(cluster_membership_test cluster_snapshot_test PROPERTIES COST 250)
 endif()

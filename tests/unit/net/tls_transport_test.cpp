@@ -193,6 +193,94 @@ TEST(tls_transport, a_stranger_that_says_nothing_is_closed_after_the_deadline) {
   EXPECT_EQ(n.closed(close_reason::handshake_timeout), 1u);
 }
 
+// ---------------------------------------------------------------- peers with another key
+
+/// Node 1 knows node 2 by its key; somebody else has a certificate for node 2, too.
+struct with_impostor {
+  with_impostor() {
+    one.net.judge_peers_by([this](node_id, const std::string& key) {
+      return key == noted ? routing::peer_standing::member : others;
+    });
+  }
+  authority ca;
+  loop io;
+  std::shared_ptr<tls_credentials> real = credentials_of(ca, ca.node(2));
+  std::shared_ptr<tls_credentials> forged = credentials_of(ca, ca.node(2));
+  std::string noted = real->key();
+  routing::peer_standing others = routing::peer_standing::stranger;
+  node one{io, with_tls(1, credentials_of(ca, ca.node(1)))};
+};
+
+TEST(tls_transport, a_peer_with_another_key_takes_neither_connections_nor_address_of_the_member) {
+  with_impostor c;
+  node two{c.io, with_tls(2, c.real)};
+  node impostor{c.io, with_tls(2, c.forged)};
+  c.one.net.set_peer(node_id{2}, two.where);
+  two.net.set_peer(node_id{1}, c.one.where);
+  ASSERT_TRUE(run_until(c.io, [&] { return c.one.seen.connected.size() == 2; }));
+  impostor.net.set_peer(node_id{1}, c.one.where);
+  (void)impostor.net.send_to(node_id{1}, channel::main,
+                             make_frame(frame_kind::raft, priority::high, "behind the hello"));
+  ASSERT_TRUE(
+      run_until(c.io, [&] { return tls_failures(c.one, tls_failure::wrong_identity) > 6; }));
+  EXPECT_EQ(impostor.seen.refusals.at(0).message, "node 1 does not know node 2 by this key");
+  EXPECT_EQ(c.one.seen.strangers.size(), 5U) << "a few of many are told";
+  EXPECT_TRUE(c.one.seen.got.empty());
+  EXPECT_TRUE(c.one.seen.disconnected.empty());
+  EXPECT_EQ(c.one.net.status(node_id{2})->where, two.where);
+}
+
+TEST(tls_transport, a_dialled_peer_with_another_key_is_sent_nothing) {
+  with_impostor c;
+  node impostor{c.io, with_tls(2, c.forged)};
+  c.one.net.set_peer(node_id{2}, impostor.where);
+  for (const auto chan : {channel::main, channel::bulk})
+    ASSERT_TRUE(
+        c.one.net.send_to(node_id{2}, chan, make_frame(frame_kind::raft, priority::high, "log")));
+  ASSERT_TRUE(
+      run_until(c.io, [&] { return tls_failures(c.one, tls_failure::wrong_identity) > 3; }));
+  EXPECT_TRUE(impostor.seen.got.empty());
+  EXPECT_TRUE(c.one.seen.connected.empty());
+}
+
+TEST(tls_transport, only_a_member_can_say_that_the_cluster_has_ended) {
+  using routing::peer_standing;
+  for (const auto is : {peer_standing::stranger, peer_standing::removed, peer_standing::member}) {
+    with_impostor c;
+    c.others = is;
+    auto next = with_tls(2, c.forged);
+    next.ended = {std::exchange(next.cluster, cluster_id{78})};
+    node two{c.io, next};
+    c.one.net.set_peer(node_id{2}, two.where);
+    ASSERT_TRUE(run_until(c.io, [&] { return !c.one.seen.refusals.empty(); }));
+    EXPECT_EQ(c.one.seen.refusals[0].code == errc::conflict, is == peer_standing::member);
+  }
+}
+
+TEST(tls_transport, a_node_alone_is_not_missed_by_a_stranger) {
+  with_impostor c;
+  auto other = with_tls(2, c.forged);
+  other.cluster = cluster_id{std::uint64_t{78} << 40U};
+  node impostor{c.io, other};
+  impostor.net.set_peer(node_id{1}, c.one.where);
+  ASSERT_TRUE(run_until(c.io, [&] { return !impostor.seen.refusals.empty(); }));
+  EXPECT_FALSE(c.one.net.missed_by());
+}
+
+TEST(tls_transport, connections_end_when_their_key_is_replaced) {
+  with_impostor c;
+  node two{c.io, with_tls(2, c.real)};
+  c.one.net.set_peer(node_id{2}, two.where);
+  two.net.set_peer(node_id{1}, c.one.where);
+  ASSERT_TRUE(run_until(c.io, [&] { return c.one.seen.connected.size() == 2; }));
+  c.noted = c.forged->key();
+  c.one.net.key_replaced(node_id{2});
+  ASSERT_TRUE(
+      run_until(c.io, [&] { return !c.one.seen.refusals.empty() && !two.seen.refusals.empty(); }));
+  EXPECT_EQ(c.one.seen.disconnected.size(), 2U);
+  EXPECT_EQ(c.one.seen.connected.size(), 2U);
+}
+
 TEST(tls_transport, new_certificates_serve_the_next_connection) {
   const authority ca, next;
   const files f;
