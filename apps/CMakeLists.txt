@@ -1,7 +1,8 @@
 # The programs. blixard_cli holds what needs no node.
 blixard_library(cli
-  SOURCES args.cpp bench_kv.cpp complete.cpp ctl.cpp histogram.cpp load.cpp repl.cpp script.cpp texts.cpp
-  TOGETHER "args.cpp bench_kv.cpp complete.cpp histogram.cpp load.cpp script.cpp texts.cpp"
+  SOURCES args.cpp bench_kv.cpp complete.cpp ctl.cpp histogram.cpp load.cpp login.cpp repl.cpp script.cpp texts.cpp
+    way_in.cpp
+  TOGETHER "args.cpp bench_kv.cpp complete.cpp histogram.cpp load.cpp login.cpp script.cpp texts.cpp way_in.cpp"
   LINK blixard_client blixard_shell blixard_base)
 target_compile_definitions(blixard_cli PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(blixard_cli PRIVATE nlohmann_json::nlohmann_json)

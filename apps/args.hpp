@@ -40,7 +40,10 @@ struct tls_flags {
 inline constexpr const char* tls_usage =
     "  --tls-ca F --tls-cert F --tls-key F\n"
     "                             mutual TLS: the authority, a certificate, its key; all three or\n"
-    "                             none [BLIXARD_TLS_CA, BLIXARD_TLS_CERT, BLIXARD_TLS_KEY]\n";
+    "                             none [BLIXARD_TLS_CA, BLIXARD_TLS_CERT, BLIXARD_TLS_KEY]\n"
+    "\n"
+    "Without these three the first that is there counts: the word in BLIXARD_TOKEN, that of\n"
+    "`blixard login`, the files of this host's node (sudo). Each also says where the nodes are.\n";
 inline const strings tls_flag_names{"--tls-ca", "--tls-cert", "--tls-key"};
 
 void add_tls_flags(CLI::App& app, tls_flags& to);

@@ -11,6 +11,7 @@
 
 #include "apps/commands.hpp"
 #include "apps/load.hpp"
+#include "apps/way_in.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/flags.hpp"
 #include "runtime/base/units.hpp"
@@ -77,7 +78,8 @@ class flag_reader {
   bool failed_ = false;
 };
 
-tl::expected<load_options, std::string> options_of(const bench_flags& f) {
+tl::expected<load_options, std::string> options_of(const bench_flags& f,
+                                                   const client::options& way) {
   load_options o;
   flag_reader in;
   const std::uint64_t one = 1;
@@ -95,9 +97,8 @@ tl::expected<load_options, std::string> options_of(const bench_flags& f) {
   o.stale = f.stale;
   if (o.value_bytes > limits::value_max_bytes)
     return tl::unexpected(std::string("--value-bytes: values have at most 1 MiB"));
-  const auto addresses = connect_addresses(f.connect);
-  if (!addresses) return tl::unexpected("--connect: " + addresses.error().message);
-  o.addresses = *addresses;
+  o.addresses = way.addresses;
+  o.way_in = way;
   // A node takes 256 requests at a time on each.
   constexpr std::size_t clients_per_connection = 200;
   if (f.connections.empty())
@@ -243,12 +244,11 @@ int run_bench(const strings& args) {
     std::fputs(tls_usage, stdout);
     return 0;
   }
-  auto options = options_of(flags);
+  const auto way = way_in(flags.connect, flags.tls);
+  if (!way)
+    return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
+  const auto options = options_of(flags, *way);
   if (!options) return complain(ctl_exit::usage, options.error(), "see blixard bench kv --help");
-  const auto tls = client_tls(flags.tls);
-  if (!tls)
-    return complain(repl::ctl_exit_code(tls.error().code), tls.error().message, tls.error().hint);
-  options->tls = *tls;
   const auto progress = progress_bar(options->duration_ms);
   const auto result = run_load(*options, progress);
   if (progress) std::fputs("\r\x1b[K", stderr);

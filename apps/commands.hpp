@@ -8,6 +8,8 @@ namespace blixard::apps {
 
 int run_ctl(const strings& args);
 int run_repl(const strings& args);
+int run_login(const strings& args);
+int run_logout(const strings& args);
 int run_bench(const strings& args);
 int run_recover(const strings& args);
 int run_restore(const strings& args);

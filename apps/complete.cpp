@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "apps/commands.hpp"
+#include "apps/way_in.hpp"
 #include "runtime/base/settings.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/repl/complete.hpp"
@@ -17,13 +18,9 @@ namespace {
 constexpr std::uint32_t patience_ms = 500;
 
 strings ask_for_names(const repl::completion& wanted) {
-  const auto addresses = connect_addresses(std::nullopt);
-  const auto tls = client_tls({});
-  if (!addresses || !tls) return {};
-  client::options options;
-  options.addresses = *addresses;
-  options.tls = *tls;
-  client::client client(std::move(options));
+  auto way = way_in(std::nullopt, {});
+  if (!way) return {};
+  client::client client(std::move(*way));
   return shell::ask_names(client, wanted, patience_ms);
 }
 
@@ -46,7 +43,7 @@ int run_complete(const strings& args) {
   auto found = repl::complete_line(without_ctl(line));
   if (line.find(' ') == std::string::npos)
     for (const char* program : {"node", "repl", "ctl", "bench", "wal", "recover", "restore",
-                                "guest", "certs", "version", "help"})
+                                "guest", "certs", "version", "help", "login", "logout"})
       found.candidates.emplace_back(program);
   else if (line.starts_with("node ") && word.starts_with("-"))
     found = {word, flags_of_node(), repl::completes::nothing};

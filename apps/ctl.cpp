@@ -15,6 +15,7 @@
 #include <cstring>
 
 #include "apps/commands.hpp"
+#include "apps/way_in.hpp"
 #include "runtime/base/flags.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/client/client.hpp"
@@ -245,14 +246,14 @@ int run_ctl(const strings& args) {
                       "such as 2 or 0.5");
     timeout_ms = *ms;
   }
+  const auto way = way_in(flags.connect, flags.tls);
   client::options options;
   options.addresses = *addresses;
-  const auto tls = client_tls(flags.tls);
-  if (tls) options.tls = *tls;
+  if (way) options = *way;
   if (flags.jsonl) {
     if (!words.empty())
       return complain(ctl_exit::usage, "--jsonl takes its commands from standard input");
-    if (!tls) return show(repl::result_of(tls.error()), nullptr, false);
+    if (!way) return show(repl::result_of(way.error()), nullptr, false);
     // Many commands are worth a connection to whoever leads.
     options.lanes = std::min(options.addresses.size(), lines_connections_max);
     client::client client(std::move(options));
@@ -267,7 +268,8 @@ int run_ctl(const strings& args) {
   const bool json =
       (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";
   if (!inv) return show(repl::result_of(inv.error()), nullptr, json);
-  if (!tls) return show(repl::result_of(tls.error()), nullptr, json);
+  if (!way && inv->spec->act != repl::action::help)
+    return show(repl::result_of(way.error()), nullptr, json);
   client::client client(std::move(options));
   return run_one(client, std::move(*inv), flags.output);
 }

@@ -57,9 +57,8 @@ class load {
 
  private:
   static client::options client_options(const load_options& o) {
-    client::options out;
+    auto out = o.way_in;
     out.addresses = o.addresses;
-    out.tls = o.tls;
     out.lanes = std::max<std::size_t>(1, o.connections);
     return out;
   }

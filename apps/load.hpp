@@ -10,19 +10,18 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <vector>
 
 #include "apps/histogram.hpp"
 #include "messages/errc.hpp"
 #include "runtime/base/endpoint.hpp"
-#include "runtime/net/tls_credentials.hpp"
+#include "runtime/client/client.hpp"
 
 namespace blixard::apps {
 
 struct load_options {
   std::vector<endpoint> addresses;
-  std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
+  client::options way_in;  // but for addresses and lanes
   std::size_t clients = 64;
   std::size_t connections = 1;  // shared by the clients, spread over the addresses
   std::size_t value_bytes = 256;

@@ -30,6 +30,7 @@ constexpr const char* usage =
     "  vm list    run a command on a running node; blixard ctl help lists them all\n"
     "  ctl        the same, or many commands from a script\n"
     "  repl       open a shell on a running node\n"
+    "  login      keep a word that says who you are; logout forgets it\n"
     "  node       run a node\n"
     "  recover    a majority is lost for good: make a cluster from the host that is left\n"
     "  restore    make a cluster from a backup (cluster backup)\n"
@@ -108,8 +109,8 @@ int run_cluster_command(strings args) {
   return run_ctl(args);
 }
 
-const strings programs{"node",    "repl",    "ctl",   "hotpaths", "bench",  "wal",
-                       "recover", "restore", "guest", "certs",    "version"};
+const strings programs{"node",    "repl",  "ctl",   "hotpaths", "bench", "wal",   "recover",
+                       "restore", "guest", "certs", "version",  "login", "logout"};
 
 int run(const strings& args);
 
@@ -149,6 +150,8 @@ int run(const strings& args) {
   if (name == "node") return start_node(rest);
   if (name == "repl") return run_repl(rest);
   if (name == "ctl") return run_ctl(rest);
+  if (name == "login") return run_login(rest);
+  if (name == "logout") return run_logout(rest);
   if (name == "bench") return run_bench(rest);
   if (name == "wal") return run_wal(rest);
   if (name == "recover") return run_recover(rest);

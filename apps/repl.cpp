@@ -8,6 +8,7 @@
 
 #include "apps/commands.hpp"
 #include "apps/version.hpp"
+#include "apps/way_in.hpp"
 #include "runtime/base/flags.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/repl/build.hpp"
@@ -62,18 +63,10 @@ int run_repl(const strings& args) {
   if (const auto extras = app.remaining(); !extras.empty())
     return unknown_flag(extras[0], {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--help"},
                         "blixard repl --help");
-  const auto addresses = connect_addresses(connect);
-  if (!addresses)
-    return complain(ctl_exit::usage, "--connect: " + addresses.error().message,
-                    addresses.error().hint);
-  const auto tls = client_tls(tls_given);
-  if (!tls)
-    return complain(repl::ctl_exit_code(tls.error().code), tls.error().message, tls.error().hint);
-
-  client::options options;
-  options.addresses = *addresses;
-  options.tls = *tls;
-  client::client client(std::move(options));
+  auto way = way_in(connect, tls_given);
+  if (!way)
+    return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
+  client::client client(std::move(*way));
   if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_lines(client);
   const auto status = shell::ask_once(client, repl::build::local_status(3000));
   if (!status.ok()) {

@@ -51,13 +51,17 @@ std::string commands_page() {
       title("BLIXARD", "1") +
       ".SH NAME\nblixard \\- virtual machines on a group of hosts\n"
       ".SH SYNOPSIS\n.B blixard\nNOUN VERB [ARG...] [\\-\\-connect HOST:PORT]\n.br\n"
-      ".B blixard\nnode | repl | ctl | recover | restore | guest | certs ...\n"
+      ".B blixard\nnode | repl | ctl | login | logout | recover | restore | guest | certs ...\n"
       ".SH DESCRIPTION\nSends commands to the nodes of a cluster, by default to the one on "
       "this host (127.0.0.1:7001, or BLIXARD_CONNECT).\n.B blixard repl\nopens a "
       "shell for the same commands.\n.B blixard COMMAND \\-\\-help\nexplains "
       "one.\n.SH COMMANDS\n";
   for (const auto& c : repl::command_table()) out += command_entry(c);
-  return out +
+  return out + ".SH WHO YOU ARE\nThe first of these that is there counts.\n" +
+         item("--tls-ca, --tls-cert, --tls-key", "a certificate of your own authority") +
+         item("BLIXARD_TOKEN", "a word that token create has printed") +
+         item("~/.config/blixard/login", "such a word, as blixard login keeps it") +
+         item("/etc/blixard/node.toml", "names the files of this host's node, for root") +
          ".SH EXIT STATUS\n0 done, 1 failed and nothing changed, 2 wrong usage, 3 not found, 4 not "
          "allowed, 5 no leader or no node reached, 6 conflict, 7 unknown whether it happened, 8 no "
          "node can take the VM.\n.SH SEE ALSO\n.BR blixard\\-node (8)\n";

@@ -373,8 +373,9 @@ class client::impl {
                          "the connection to " + to_string(address) + " was lost: " + why));
       return false;
     });
+    const bool goes_plain = options_.plain_on_loopback && is_loopback(address) && k.io.met_no_tls();
     k.io.close();
-    if (k.retired) return;
+    if (k.retired || (goes_plain && k.io.start(address, client_lane::without_tls))) return;
     if (was_ready) r.tries_left = 0;  // a new round begins with the next address
     if (reason.code == errc::unauthenticated) r.refusal = reason;
     r.failures += (r.failures.empty() ? "" : "; ") + to_string(address) + ": " + why;
@@ -393,13 +394,15 @@ class client::impl {
   }
 
   /// Why nothing was sent: where a node was reached and TLS said no, that is what can be mended.
-  static error unreachable(const route& r, std::string what) {
+  [[nodiscard]] error unreachable(const route& r, std::string what) const {
     const auto& why = r.failures.empty() ? r.failures_before : r.failures;
     if (!why.empty()) what += " (" + why + ")";
     if (r.refusal.code != errc::ok)
       return make_error(r.refusal.code, std::move(what), r.refusal.hint);
     return make_error(errc::unavailable, std::move(what),
-                      "is a node running there? --connect HOST:PORT names others");
+                      options_.hint_if_unreached.empty()
+                          ? "is a node running there? --connect HOST:PORT names others"
+                          : options_.hint_if_unreached);
   }
 
   static void forget_failures(route& r) {

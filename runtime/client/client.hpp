@@ -31,6 +31,7 @@
 // Not thread-safe: one thread submits and processes.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -45,6 +46,13 @@ class tls_credentials;
 
 namespace blixard::client {
 
+/// Who says hello. With TLS its certificate says so, too.
+struct greeting {
+  node_id node;           // 0: nobody has said hello
+  cluster_id cluster;     // 0: of none yet, or it does not tell
+  std::string authority;  // that has signed its certificate, as a word has it; empty: no TLS
+};
+
 struct options {
   std::vector<endpoint> addresses;          // at least one
   std::size_t lanes = 1;                    // connections; lane i starts at address i mod n
@@ -53,13 +61,12 @@ struct options {
   cluster_id cluster;                         // whose nodes alone may answer; 0: any
   std::shared_ptr<net::tls_credentials> tls;  // null: without TLS
   std::string token;  // the secret of a word, which says who this is; empty: the certificate does
-};
-
-/// Who says hello. With TLS its certificate says so, too.
-struct greeting {
-  node_id node;           // 0: nobody has said hello
-  cluster_id cluster;     // 0: of none yet, or it does not tell
-  std::string authority;  // that has signed its certificate, as a word has it; empty: no TLS
+  /// With `tls`: a node on a loopback address that has no TLS is asked without, and without
+  /// `token`.
+  bool plain_on_loopback = false;
+  std::function<void(const greeting&)> on_greeting;  // of each node that takes this client
+  std::string hint_if_tls;                           // without `tls`, for where a node wants it
+  std::string hint_if_unreached;                     // empty: the usual one
 };
 
 /// Why an address was given up where nothing came back: nobody can tell what is there.

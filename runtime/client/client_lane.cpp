@@ -43,7 +43,7 @@ tl::expected<address_list, error> resolve(const endpoint& to) {
 
 }  // namespace
 
-tl::expected<void, error> client_lane::start(const endpoint& to) {
+tl::expected<void, error> client_lane::start(const endpoint& to, security how) {
   CHECK(state_ == lane_state::idle);
   const auto addresses = resolve(to);
   if (!addresses) return tl::unexpected(addresses.error());
@@ -54,7 +54,8 @@ tl::expected<void, error> client_lane::start(const endpoint& to) {
   ::setsockopt(fd.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   if (::connect(fd.get(), a.ai_addr, a.ai_addrlen) != 0 && errno != EINPROGRESS)
     return failed_with_errno();
-  stream_ = make_stream(std::move(fd));
+  stream_ =
+      how == without_tls ? net::make_socket_stream(std::move(fd)) : make_stream(std::move(fd));
   state_ = lane_state::connecting;
   epoll_event event{};
   event.events = EPOLLOUT;
@@ -69,6 +70,10 @@ std::unique_ptr<net::byte_stream> client_lane::make_stream(unique_fd fd) {
   return std::make_unique<net::tls_stream>(
       std::move(fd), net::tls_stream_options{.dials = true, .meant = {}, .plain_answer = {}},
       options_.tls->context(monotonic_ns()).get(), scratch_, tls_);
+}
+
+bool client_lane::met_no_tls() const noexcept {
+  return tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext;
 }
 
 error client_lane::broken(const net::io_result& by) const {
@@ -220,8 +225,10 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
   if (hello.error() != 0) {
     auto why = make_error(errc::unavailable, hello.error_message().empty() ? "it refuses clients"
                                                                            : hello.error_message());
-    if (hello.error() == static_cast<std::uint32_t>(errc::unauthenticated))
+    if (hello.error() == static_cast<std::uint32_t>(errc::unauthenticated)) {
       why.code = errc::unauthenticated;
+      if (!tls_) why.hint = options_.hint_if_tls;
+    }
     return tl::unexpected(std::move(why));
   }
   if (options_.cluster && cluster_id{hello.cluster_id()} != options_.cluster)
@@ -232,6 +239,7 @@ tl::expected<void, error> client_lane::accept_hello(std::span<const std::byte> b
                                      "it says that it is node " + to_string(peer_) +
                                          " and has the certificate of " + to_string(*tls_->other)));
   state_ = lane_state::ready;
+  if (options_.on_greeting) options_.on_greeting(greeted_);
   return {};
 }
 

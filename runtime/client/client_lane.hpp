@@ -42,8 +42,11 @@ class client_lane {
   /// Of the last hello, also one that refused; stays when the connection is closed.
   [[nodiscard]] const greeting& greeted() const noexcept { return greeted_; }
 
+  enum security : std::uint8_t { as_in_options, without_tls };
   /// Begins to connect. Errors: the address cannot be dialled (text for a person).
-  tl::expected<void, error> start(const endpoint& to);
+  tl::expected<void, error> start(const endpoint& to, security how = as_in_options);
+  /// This side has spoken TLS, and the other one something else.
+  [[nodiscard]] bool met_no_tls() const noexcept;
   /// Closes the socket and forgets all bytes; idle afterwards.
   void close() noexcept;
 

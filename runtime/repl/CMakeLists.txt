@@ -3,6 +3,7 @@ file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cpp)
 blixard_library(repl
   SOURCES ${sources}
   TOGETHER
+    "access.cpp token.cpp"
     "backup.cpp build.cpp build_parts.cpp cluster.cpp complete.cpp ctl_exit.cpp disk.cpp"
     "drain.cpp elsewhere.cpp first_boot.cpp format.cpp format_json.cpp format_text.cpp help.cpp hotpaths.cpp"
     "image_add.cpp kv.cpp network.cpp node.cpp"
@@ -14,7 +15,8 @@ blixard_library(repl
   LINK
     blixard_base
     blixard_messages
-    blixard_proto)
+    blixard_proto
+    blixard_tls)
 # The parser that cloud-init's is made after.
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 target_link_libraries(blixard_repl PRIVATE nlohmann_json::nlohmann_json PkgConfig::YAML)

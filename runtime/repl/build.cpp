@@ -54,6 +54,13 @@ invocation list_of(const completion& wanted) {
   return *std::move(out);
 }
 
+request local_whoami(std::uint32_t timeout_ms) {
+  pb::Query query;
+  query.set_stale(true);
+  query.mutable_whoami();
+  return make_request(frame_kind::local, query, waiting(timeout_ms));
+}
+
 request local_status(std::uint32_t timeout_ms) {
   pb::Query query;
   query.set_stale(true);

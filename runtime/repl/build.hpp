@@ -33,5 +33,7 @@ request live_names(const completion& wanted, std::uint32_t timeout_ms);
 invocation list_of(const completion& wanted);
 /// `cluster status` as the node that is asked sees it, for the prompt.
 request local_status(std::uint32_t timeout_ms);
+/// The same of `whoami`.
+request local_whoami(std::uint32_t timeout_ms);
 
 }  // namespace blixard::repl::build

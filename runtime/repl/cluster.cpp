@@ -7,6 +7,7 @@
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/format.hpp"
@@ -319,7 +320,8 @@ const noun& cluster_noun() {
                         "cluster snapshot", action::request, cluster_snapshot},
            command_spec{"cluster", "backup", backup_args, no_flags,
                         "save the state of the cluster, without VMs' disks, in a local file",
-                        "cluster backup today.blx", action::request, cluster_backup, make_backup}},
+                        "cluster backup today.blx", action::request, cluster_backup, make_backup},
+           cluster_rekey_command()},
       .views = {{pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    return status_text(r, inv, columns);

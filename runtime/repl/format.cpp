@@ -30,14 +30,19 @@ errc code_of(std::uint32_t number) {
                                                          : errc::internal;
 }
 
+/// Its --tenant says whose something is, and gives nobody a right.
+bool is_about_a_tenant(const command_spec& c) {
+  return c.group != "network" && c.group != "access" &&
+         std::ranges::find(c.flags, "--tenant", &flag_spec::name) != c.flags.end();
+}
+
 /// A command that could say whose the VM is.
 bool lacks_tenant(std::string_view text) {
   const auto words = split_words(text);
   if (!words || words->empty()) return false;
   const auto command = parse_command(*words);
   if (!command || command->has("--tenant")) return false;
-  const auto& flags = command->spec->flags;
-  return std::ranges::find(flags, "--tenant", &flag_spec::name) != flags.end();
+  return is_about_a_tenant(*command->spec);
 }
 
 }  // namespace
@@ -81,7 +86,7 @@ std::string command_about(std::string_view command, std::string_view tenant,
 
 std::string hint_of(const error& e, const invocation* inv) {
   const auto tenant = inv == nullptr ? std::nullopt : inv->value("--tenant");
-  if (!tenant || *tenant == default_tenant) return e.hint;
+  if (!tenant || *tenant == default_tenant || !is_about_a_tenant(*inv->spec)) return e.hint;
   std::string out;
   std::string_view rest = e.hint;
   for (bool quoted = false; !rest.empty(); quoted = !quoted) {
@@ -249,6 +254,13 @@ command_result result_of_lines(const command_result& r, const std::vector<std::s
   answer->mutable_lines()->mutable_lines()->Assign(lines.begin(), lines.end());
   out.answer = std::move(answer);
   return out;
+}
+
+std::string prompt_name_of(const command_result& r) {
+  if (!r.ok() || !r.answer) return {};
+  const auto& who = r.answer->caller().who();
+  if (who.node() != 0) return "node/" + std::to_string(who.node()) + "@";
+  return who.name().empty() ? "" : printable(who.name()) + "@";
 }
 
 std::string prompt_of(const command_result& r) {

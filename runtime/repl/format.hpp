@@ -86,6 +86,8 @@ inline constexpr std::size_t any_width = SIZE_MAX;
 [[nodiscard]] command_result result_of_lines(const command_result& r,
                                              const std::vector<std::string>& lines);
 
+/// What stands before the prompt, from an answer to `whoami`: "alice@", "node/1@", or nothing.
+[[nodiscard]] std::string prompt_name_of(const command_result& r);
 /// "blixard n1 leader t3> " from an answer to a local `cluster status`, or "blixard> ".
 [[nodiscard]] std::string prompt_of(const command_result& r);
 

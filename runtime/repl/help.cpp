@@ -110,6 +110,9 @@ constexpr std::array meanings{
     meaning{"disk", "set aside", "left behind on a node by a VM that has moved; nothing uses it"},
     meaning{"disk", "catching up", "a copy that is being brought up to date"},
     meaning{"disk", "out since", "a copy that lacks what was written since then"},
+    meaning{"access", "viewer", "sees what a tenant has"},
+    meaning{"access", "operator", "also creates, changes and deletes it"},
+    meaning{"access", "admin", "also gives roles in the tenant"},
     meaning{"cluster", "MATCH", "the last entry of the log that a member has (--wide)"},
     meaning{"cluster", "WINDOW",
             "messages on their way to it, and how many there may be (--wide)"}};

@@ -8,6 +8,7 @@
 #include "runtime/base/hex.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
@@ -35,6 +36,10 @@ constexpr std::array add_flags{
               .value = "FILE",
               .help = "local file that lists its checksum, such as SHA512SUMS",
               .kind = completes::file},
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "only who has a role in this tenant sees it [everybody]",
+              .kind = completes::name},
     time_limit};
 constexpr std::array list_flags{limit, after, stale};
 
@@ -118,13 +123,22 @@ std::string text_of(const pb::SnapshotSource& source) {
 
 std::string text_of(const pb::ImageItems& images, const node_names& names) {
   if (images.items().empty()) return "no images\n";
-  text_table table({"IMAGE", ">DISK", ">FILE", "FORMAT", "NODES", "SHA256"});
+  const bool has_tenants =
+      std::ranges::any_of(images.items(), [](const auto& one) { return !one.tenant().empty(); });
+  std::vector<std::string> titles{"IMAGE", ">DISK", ">FILE", "FORMAT", "NODES", "SHA256"};
+  if (has_tenants) titles.emplace_back("TENANT");
+  text_table table(std::move(titles));
   for (const auto& image : images.items()) {
     const auto& file = image.files(0);
     constexpr std::size_t digits_shown = 12;
-    table.add({image.name(), format_size(file.disk_bytes()), format_size(file.bytes()),
-               file.format(), dash_if(file.nodes().empty(), names.of(file.nodes())),
-               hex_of(file.hash()).substr(0, digits_shown)});
+    std::vector<std::string> cells{image.name(),
+                                   format_size(file.disk_bytes()),
+                                   format_size(file.bytes()),
+                                   file.format(),
+                                   dash_if(file.nodes().empty(), names.of(file.nodes())),
+                                   hex_of(file.hash()).substr(0, digits_shown)};
+    if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
+    table.add(std::move(cells));
   }
   std::string out = table.str();
   if (images.items_size() == 1 && images.items(0).has_source())
@@ -157,13 +171,16 @@ json image_json(const pb::Image& image) {
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
           {"snapshot_of", image.source().vm()},
           {"frozen", image.source().frozen()},
-          {"tenant", image.source().tenant()}};
+          {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}};
 }
 
 tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
   pb::ImageImport out;
   out.set_name(i.args[0]);
+  const auto whose = i.value("--tenant").value_or(std::string{star});
+  if (auto ok = check_name_or_star("--tenant: ", whose); !ok) return tl::unexpected(ok.error());
+  if (whose != star) out.set_tenant(whose);
   const auto from = i.arg(1);
   const bool is_url = from.starts_with("http://") || from.starts_with("https://");
   const auto on_node = i.value("--on-node");

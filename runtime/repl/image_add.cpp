@@ -1,5 +1,6 @@
 // `image add NAME FILE`: a file of this side goes to a node and becomes an image there; or one that
 // is there already, or on a web server.
+#include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/image.hpp"
 #include "runtime/repl/node_job.hpp"
@@ -30,13 +31,15 @@ class image_add final : public procedure {
       if (auto opened = file_->open(); !opened) return finish_with(opened.error());
       wanted_.set_upload(file_->id());
     }
-    pb::Query q;
-    q.set_image_show(inv_.args[0]);
-    return send_one(build::make_request(frame_kind::query, q, c));
+    if (wanted_.tenant().empty()) return ask_name();
+    doing_ = work::level;
+    return send_one(build::local_status(timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
     switch (doing_) {
+      case work::level:
+        return take_level(result_of(r));
       case work::name:
         return take_name(result_of(r));
       case work::upload:
@@ -58,7 +61,23 @@ class image_add final : public procedure {
   }
 
  private:
-  enum class work : std::uint8_t { name, upload, job };
+  enum class work : std::uint8_t { level, name, upload, job };
+
+  /// An older member would make it everybody's.
+  task::step take_level(command_result got) {
+    if (!got.ok()) return finish_with(std::move(got));
+    if (got.answer->status().level() < rights_level) return finish_with(members_are_older());
+    return ask_name();
+  }
+
+  task::step ask_name() {
+    doing_ = work::name;
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    pb::Query q;
+    q.set_image_show(inv_.args[0]);
+    return send_one(build::make_request(frame_kind::query, q, c));
+  }
 
   task::step take_name(command_result got) {
     if (got.ok())

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "runtime/base/names.hpp"
+#include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
@@ -30,21 +31,29 @@ constexpr flag_spec reserved{.name = "--reserve",
                              .value = "RANGE",
                              .help = "addresses to give out only with --ip, as A or A-B; or none",
                              .repeated = true};
+constexpr flag_spec open_to{.name = "--tenant",
+                            .value = "T",
+                            .help = "all the tenants whose operators may use it; '*', or none",
+                            .kind = completes::name,
+                            .repeated = true};
 constexpr std::array new_network_flags{
     subnet,
     dns,
     nat,
     reserved,
+    open_to,
     flag_spec{.name = "--bridge",
               .value = "LINK",
               .help = "put its VMs on this bridge of every host, which is your own LAN"},
     flag_spec{.name = "--vlan",
               .value = "N",
               .help = "put its VMs on this VLAN of the bridge, 1 to 4094"}};
-constexpr std::array set_flags{subnet, dns, nat, reserved};
+constexpr std::array set_flags{subnet, dns, nat, reserved, open_to};
 constexpr std::array list_flags{limit, after, stale};
 
 checked check_name(const invocation& i) {
+  for (const auto& one : i.values("--tenant"))
+    if (auto ok = check_name_or_star("--tenant: ", one); !ok) return ok;
   if (is_dns_label(i.arg(0))) return {};
   return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
 }
@@ -62,6 +71,7 @@ void fill(const invocation& i, pb::Network& n) {
   n.set_bridge(i.value("--bridge").value_or(""));
   fill(i, "--dns", *n.mutable_dns());
   fill(i, "--reserve", *n.mutable_reserved());
+  fill(i, "--tenant", *n.mutable_tenants());
   if (const auto on = i.value("--nat")) n.set_nat(*on == "on");
 }
 
@@ -87,10 +97,15 @@ result set(const invocation& i, const request_context& c) {
   fill(i, *change.mutable_network());
   for (const auto& [flag, field] :
        {std::pair{"--subnet", n::kSubnetFieldNumber}, std::pair{"--dns", n::kDnsFieldNumber},
-        std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber}})
+        std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber},
+        std::pair{"--tenant", n::kTenantsFieldNumber}})
     if (i.has(flag)) change.add_fields(static_cast<std::uint32_t>(field));
   if (change.fields().empty()) return refuse("no setting is given", "such as --dns 9.9.9.9");
   return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
+  return plan.inv.has("--tenant") ? make_from_level(plan, rights_level) : nullptr;
 }
 
 result remove(const invocation& i, const request_context& c) {
@@ -132,13 +147,22 @@ std::string lan_of(const pb::Network& n) {
 }
 
 std::string text_of(const pb::NetworkItems& networks) {
-  text_table table({"NETWORK", "SUBNET", ">IN USE", ">FREE", "OUTSIDE", "DNS"});
-  for (const auto& n : networks.items())
-    table.add({n.name(), n.bridge().empty() ? n.subnet() : lan_of(n),
-               std::to_string(n.addresses_used()),
-               dash_if(!n.bridge().empty(), std::to_string(n.addresses_free())),
-               n.bridge().empty() ? has_nat(n) ? "by NAT" : "no" : "directly",
-               dash_if(n.dns().empty(), joined(n.dns()))});
+  const bool has_tenants =
+      std::ranges::any_of(networks.items(), [](const auto& n) { return !n.tenants().empty(); });
+  std::vector<std::string> titles{"NETWORK", "SUBNET", ">IN USE", ">FREE", "OUTSIDE", "DNS"};
+  if (has_tenants) titles.emplace_back("TENANTS");
+  text_table table(std::move(titles));
+  for (const auto& n : networks.items()) {
+    std::vector<std::string> cells{n.name(),
+                                   n.bridge().empty() ? n.subnet() : lan_of(n),
+                                   std::to_string(n.addresses_used()),
+                                   dash_if(!n.bridge().empty(), std::to_string(n.addresses_free())),
+                                   n.bridge().empty() ? has_nat(n) ? "by NAT" : "no" : "directly",
+                                   dash_if(n.dns().empty(), joined(n.dns()))};
+    const auto* unnamed = n.name() == "default" ? "*" : "-";
+    if (has_tenants) cells.push_back(n.tenants().empty() ? unnamed : joined(n.tenants()));
+    table.add(std::move(cells));
+  }
   const auto has_bridge = [](const pb::Network& n) { return !n.bridge().empty(); };
   const char* note =
       std::ranges::any_of(networks.items(), has_bridge)
@@ -159,7 +183,8 @@ json json_of(const pb::Network& n) {
           {"reserved", json(std::vector(kept.begin(), kept.end()))},
           {"used", n.addresses_used()},
           {"free", n.addresses_free()},
-          {"created_ms", n.created_ms()}};
+          {"created_ms", n.created_ms()},
+          {"tenants", json(std::vector(n.tenants().begin(), n.tenants().end()))}};
 }
 
 }  // namespace
@@ -168,9 +193,9 @@ const noun& network_noun() {
   static const noun all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
                     "make a network for VMs", "network create shop --subnet 10.88.0.0/24",
-                    action::request, create},
+                    action::request, create, make_network_change},
                    {"network", "set", network_arg, set_flags, "change settings of a network",
-                    "network set default --dns 9.9.9.9", action::request, set},
+                    "network set default --dns 9.9.9.9", action::request, set, make_network_change},
                    {"network", "show", network_arg, stale_flag,
                     "show a network, and how many addresses are free", "network show default",
                     action::request, show},

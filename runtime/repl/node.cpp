@@ -3,6 +3,7 @@
 
 #include "messages/node_name.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
@@ -236,7 +237,8 @@ const noun& node_noun() {
                                 action::request, node_drain<true>, make_drain},
                    command_spec{"node", "undrain", node_arg, no_flags,
                                 "stop draining a node, and place new VMs on it again",
-                                "node undrain 2", action::request, node_drain<false>}},
+                                "node undrain 2", action::request, node_drain<false>},
+                   node_invite_command()},
       .views = {{pb::Answer::kNodesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& items = r.answer->nodes();

@@ -13,16 +13,18 @@ const noun& node_noun();
 const noun& cluster_noun();
 const noun& kv_noun();
 const noun& quota_noun();
+const noun& access_noun();
+const noun& token_noun();
 const noun& image_noun();
 const noun& snapshot_noun();
 const noun& backup_noun();
 const noun& tool_noun();
 
 const std::vector<const noun*>& nouns() {
-  static const std::vector<const noun*> all{&vm_noun(),       &disk_noun(),   &image_noun(),
-                                            &snapshot_noun(), &backup_noun(), &network_noun(),
-                                            &rule_noun(),     &node_noun(),   &cluster_noun(),
-                                            &kv_noun(),       &quota_noun(),  &tool_noun()};
+  static const std::vector<const noun*> all{
+      &vm_noun(),      &disk_noun(),   &image_noun(), &snapshot_noun(), &backup_noun(),
+      &network_noun(), &rule_noun(),   &node_noun(),  &cluster_noun(),  &kv_noun(),
+      &quota_noun(),   &access_noun(), &token_noun(), &tool_noun()};
   return all;
 }
 

@@ -101,8 +101,10 @@ class vm_creation final : public procedure {
         if (got.failure.code == errc::not_found && lacks_image_)
           got.failure.hint = "VM " + *inv_.value("--like") +
                              " was created from that image: choose another with --image IMAGE";
-        // Whatever keeps it from being made now, it may have been made before.
-        if (got.ok() || is_passing(got) || !inv_.has("--if-missing"))
+        // Whatever keeps it from being made now, it may have been made before. But who may not make
+        // it may not see all of it either, and so cannot compare it.
+        if (got.ok() || is_passing(got) || got.failure.code == errc::permission_denied ||
+            !inv_.has("--if-missing"))
           return finish_with(std::move(got));
         refused_ = std::move(got);
         doing_ = work::look_at_it;

@@ -217,6 +217,9 @@ class backup_restore final : public procedure {
       if (auto ok = files_.emplace_back("disk " + what, f.path, timeout_ms_).open(); !ok) return ok;
       all += std::to_string(files_.back().id()) + "/";
     }
+    // Another tenant's image is not seen, but its name is taken.
+    if (const auto whose = tenant_or_default(create_.spec().tenant()); whose != default_tenant)
+      all += whose;
     // The same for the same files: what an earlier try has brought there is not sent again.
     image_ = image_of(manifest_, "backup-" + hex_digits(hash_text(all)), create_.spec().name());
     create_.mutable_spec()->set_image(image_.name());
@@ -248,10 +251,13 @@ class backup_restore final : public procedure {
   }
 
   task::step take_check(command_result got) {
-    // Members with older programs find out when it is made.
-    const bool is_known =
-        got.failure.code != errc::unsupported && got.failure.code != errc::permission_denied;
+    // Members with older programs find out when it is made. The first release says "not allowed"
+    // of what it does not know, before the log has it.
+    const bool is_known = got.failure.code != errc::unsupported &&
+                          (got.failure.code != errc::permission_denied || got.index);
     if (!got.ok() && is_known) return finish_with(std::move(got));
+    // Who knows the check knows tenants of images.
+    if (is_known) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     doing_ = work::image;
     pb::Query q;
     q.set_image_show(image_.name());
@@ -280,6 +286,7 @@ class backup_restore final : public procedure {
     auto& wanted = *what.mutable_image();
     wanted.set_name(image_.name());
     wanted.set_passing(true);
+    wanted.set_tenant(image_.tenant());
     wanted.set_upload(files_.front().id());
     wanted.set_hash(manifest_.files.front().sha256);
     for (std::size_t i = 1; i < files_.size(); ++i) {

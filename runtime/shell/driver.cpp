@@ -6,6 +6,7 @@
 #include <array>
 #include <chrono>
 #include <cstdio>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -46,6 +47,8 @@ class driver {
     while (!end_) {
       if (!wait()) return give_up();
       port_.process();
+      while (!end_ && !put_off_.empty() && put_off_.begin()->first <= system_clock().mono_ms)
+        send(put_off_.extract(put_off_.begin()).mapped());
       if (!end_ && timer_ms_ && system_clock().mono_ms >= *timer_ms_) {
         timer_ms_.reset();
         take(task_.on_timer(system_clock()));
@@ -55,14 +58,33 @@ class driver {
   }
 
  private:
-  void send(const request& r) {
-    const auto which = sent_++;
+  struct errand {
+    request what;
+    std::size_t which = 0;
+    std::uint64_t until_ms = 0;
+  };
+
+  void send(const errand& e) {
     const auto id = std::make_shared<call_id>(0);
-    *id = port_.submit(r, [this, which, id](const reply& answer) {
+    *id = port_.submit(e.what, [this, e, id](const reply& answer) {
       calls_.erase(*id);
-      take(task_.on_reply(answer, system_clock(), which));
+      if (!put_off(e, answer)) take(task_.on_reply(answer, system_clock(), e.which));
     });
     calls_.insert(*id);
+  }
+
+  /// A node that says when to come again has done nothing: as after commands that were refused for
+  /// lack of rights. False: that is the answer, or the command has no time to wait for another.
+  bool put_off(errand e, const reply& answer) {
+    constexpr std::uint64_t answer_ms = 500;  // with less the outcome might be unknown
+    if (e.what.kind != frame_kind::command && e.what.kind != frame_kind::planned) return false;
+    const auto why = result_of(answer).failure;
+    const auto due_ms = system_clock().mono_ms + why.retry_after_ms;
+    if (why.code != errc::overloaded || why.retry_after_ms == 0 || due_ms + answer_ms > e.until_ms)
+      return false;
+    e.what.timeout_ms = static_cast<std::uint32_t>(e.until_ms - due_ms);
+    put_off_.emplace(due_ms, std::move(e));
+    return true;
   }
 
   void take(task::step s) {
@@ -75,7 +97,7 @@ class driver {
     switch (s.what) {
       case task::step::kind::send:
         if (s.wait_ms != 0) timer_ms_ = system_clock().mono_ms + s.wait_ms;
-        for (const auto& r : s.send) send(r);
+        for (const auto& r : s.send) send({r, sent_++, system_clock().mono_ms + r.timeout_ms});
         return;
       case task::step::kind::ask: {
         const bool yes = !hooks_.confirm || hooks_.confirm(s.question);
@@ -120,11 +142,13 @@ class driver {
   /// Until something is to be done; false: the person wants out.
   bool wait() {
     int timeout = port_.wait_ms();
-    if (timer_ms_) {
+    const auto until = [&timeout](std::uint64_t at_ms) {
       const auto now = system_clock().mono_ms;
-      const int own = now < *timer_ms_ ? static_cast<int>(*timer_ms_ - now) : 0;
+      const int own = now < at_ms ? static_cast<int>(at_ms - now) : 0;
       timeout = timeout < 0 ? own : std::min(timeout, own);
-    }
+    };
+    if (timer_ms_) until(*timer_ms_);
+    if (!put_off_.empty()) until(put_off_.begin()->first);
     std::array<pollfd, 3> fds{pollfd{port_.wait_fd(), POLLIN, 0},
                               pollfd{hooks_.interrupt_fd, POLLIN, 0},
                               pollfd{hooks_.stop_fd, POLLIN, 0}};
@@ -137,8 +161,9 @@ class driver {
   task task_;
   const driver_hooks& hooks_;
   bool shows_progress_ = false;
-  std::size_t sent_ = 0;     // requests so far
-  std::set<call_id> calls_;  // that are not answered
+  std::size_t sent_ = 0;                          // requests so far
+  std::set<call_id> calls_;                       // that are not answered
+  std::multimap<std::uint64_t, errand> put_off_;  // by when they are sent again
   std::optional<std::uint64_t> timer_ms_;
   std::optional<command_result> end_;
 };

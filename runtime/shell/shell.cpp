@@ -1,12 +1,14 @@
 #include "runtime/shell/shell.hpp"
 
 #include <poll.h>
+#include <strings.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <sys/stat.h>
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
@@ -78,6 +80,17 @@ bool next_line(std::istream& in, std::string& line) {
   char c = 0;
   while (line.size() <= line_max_bytes && in.get(c) && c != '\n') line += c;
   return in.good() || !line.empty();
+}
+
+/// Somebody has pasted a secret (runtime/net/word.hpp), or a good part of one.
+bool has_a_word(std::string_view line) {
+  constexpr std::size_t long_run = 20;  // no name begins like that and goes on for so long
+  const auto is_digit = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
+  for (; line.size() >= long_run; line.remove_prefix(1))
+    if (::strncasecmp(line.data(), "blx1", 4) == 0 &&
+        std::ranges::all_of(line.substr(0, long_run), is_digit))
+      return true;
+  return false;
 }
 
 /// Lines of a descriptor that is not a terminal.
@@ -175,7 +188,7 @@ class shell {
         std::fputs("\n", options_.out);
         break;
       }
-      term.remember(*line);
+      if (!has_a_word(*line)) term.remember(*line);
       if (run_line(*line).leave) break;
     }
     terminal_ = nullptr;
@@ -185,7 +198,14 @@ class shell {
  private:
   std::string prompt() {
     const auto status = ask_once(port_, build::local_status(prompt_ms));
-    return status.ok() ? prompt_of(status) : "blixard (no node)> ";
+    if (ctl_exit_code(status.failure.code) == ctl_exit_code(errc::permission_denied))
+      return name_.value_or("") + "blixard (no rights)> ";
+    if (!status.ok()) return "blixard (no node)> ";
+    if (!name_) {
+      const auto who = ask_once(port_, build::local_whoami(prompt_ms));
+      if (who.answer) name_ = repl::prompt_name_of(who);
+    }
+    return name_.value_or("") + prompt_of(status);
   }
 
   /// The names that live elsewhere and begin with what was typed.
@@ -376,7 +396,8 @@ class shell {
   bool told_of_bytes_ = false;
   int line_ = 0;  // of a script
   int depth_ = 0;
-  terminal* terminal_ = nullptr;  // with a terminal
+  std::optional<std::string> name_;  // before the prompt; nothing: no node has said it yet
+  terminal* terminal_ = nullptr;     // with a terminal
 };
 
 }  // namespace

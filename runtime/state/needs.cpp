@@ -277,7 +277,7 @@ void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
   const auto& job = q.job_start();
   if (job.has_snapshot())
     return j.takes(pb::ROLE_OPERATOR, tenant_or_default(job.snapshot().tenant()),
-                   job.snapshot().name().empty() ? "`vm backup`" : "`snapshot create`");
+                   job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
   const auto& image = job.image();
   adds_image(image.tenant().empty() ? everywhere : image.tenant(), j);
   if (!image.path().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "`image add --on-node`");

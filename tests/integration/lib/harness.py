@@ -33,9 +33,9 @@ LOG_TAIL_LINES = 60
 
 
 def environment(**more):
-    """What a started program sees: no BLIXARD_* of the caller, and no time lost on probing KVM."""
+    """What a started program sees: no BLIXARD_* or login of the caller, and no time lost on probing KVM."""
     clean = {k: v for k, v in os.environ.items() if not k.startswith("BLIXARD_")}
-    return {**clean, "BLIXARD_ACCEL": "tcg", **more}
+    return {**clean, "BLIXARD_ACCEL": "tcg", "XDG_CONFIG_HOME": os.devnull, **more}
 
 
 def eventually(what, holds, seconds=PATIENCE):

@@ -112,6 +112,13 @@ strings quoted_in(const std::string& text, char quote) {
 /// the first release says stays as it is.
 constexpr std::string_view for_ever = "choose another name, or see `vm show`";
 
+/// "`vm delete` takes an operator" advises nothing: the command has to exist, and no more.
+bool names_what_is_refused(const std::filesystem::path& file, const std::string& text) {
+  const strings judges{"needs.cpp", "access.cpp", "tokens.cpp"};
+  return file.parent_path().filename() == "state" && text.starts_with('`') &&
+         std::ranges::find(judges, file.filename().string()) != judges.end();
+}
+
 TEST(hints, name_commands_that_can_be_typed) {
   namespace fs = std::filesystem;
   int seen = 0;
@@ -123,7 +130,10 @@ TEST(hints, name_commands_that_can_be_typed) {
       for (const auto& [text, line] : literals(code).all())
         for (const char quote : {'`', '\''})
           for (const auto& command : quoted_in(text == for_ever ? "" : text, quote)) {
-            EXPECT_EQ(fault_of(command), "") << file.path() << ":" << line << ": " << text;
+            const auto fault = fault_of(command);
+            if (names_what_is_refused(file.path(), text) && fault.find(" needs ") != fault.npos)
+              continue;
+            EXPECT_EQ(fault, "") << file.path() << ":" << line << ": " << text;
             seen += command.find(' ') != std::string::npos ? 1 : 0;
           }
     }

@@ -173,6 +173,26 @@ TEST_F(restore_test, sends_each_disk_with_the_hash_that_it_had) {
   EXPECT_EQ(note, "") << "it goes without nothing";
 }
 
+TEST_F(restore_test, its_image_is_the_tenants_where_all_members_know_of_that) {
+  back_up();
+  ASSERT_TRUE(run({"--tenant", "shop"}).ok());
+  EXPECT_EQ(import.tenant(), "shop");
+  const auto denies = [](std::uint64_t index) {
+    return [index](const std::string& word, pb::Answer& a) {
+      if (word != "check") return false;
+      a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
+      a.set_index(index);
+      return true;
+    };
+  };
+  there.clear();
+  ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok()) << "as the first release does";
+  EXPECT_EQ(import.tenant(), "");
+  asked.clear();
+  EXPECT_EQ(run({"--tenant", "shop"}, denies(7)).failure.code, errc::permission_denied);
+  EXPECT_THAT(asked, ElementsAre("show", "check"));
+}
+
 TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
   auto m = back_up();
   m.had.Clear();  // as earlier releases wrote it

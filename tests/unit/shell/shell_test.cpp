@@ -282,5 +282,23 @@ TEST(history, there_is_a_file_without_a_home_in_the_environment) {
   ::setenv("HOME", before.c_str(), 1);
 }
 
+TEST(driver, sends_a_command_again_when_the_node_says_so_and_there_is_time) {
+  const auto asked = [](std::uint32_t retry_after_ms, errc ends_as) {
+    int times = 0;
+    mailbox_port port([&](const request&, const mailbox_port::answer_fn& done) {
+      pb::Answer a;
+      if (++times < 3) a.set_error(static_cast<std::uint32_t>(errc::overloaded));
+      a.set_retry_after_ms(retry_after_ms);
+      done(encoded(a));
+    });
+    task t(*parse_command(*split_words("quota delete shop")), {}, 60'000);
+    EXPECT_EQ(run_task(port, std::move(t), {}).failure.code, ends_as);
+    return times;
+  };
+  EXPECT_EQ(asked(1, errc::ok), 3);
+  EXPECT_EQ(asked(0, errc::overloaded), 1);
+  EXPECT_EQ(asked(60'000, errc::overloaded), 1);
+}
+
 }  // namespace
 }  // namespace blixard::shell
