@@ -6,11 +6,13 @@ and go on, with the same memory, disk and connections.
 
 A node that hears nobody is one whose peers are stopped; one that nobody hears is stopped itself.
 """
+import itertools
 import os
 import pathlib
 import random
 import shlex
 import shutil
+import socket
 import socketserver
 import sys
 import threading
@@ -18,8 +20,8 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import recording_disk  # noqa: E402
-from harness import Case, Cluster, computes, eventually, main  # noqa: E402
+import writing_guest  # noqa: E402
+from harness import Case, Cluster, computes, eventually, free_port, main  # noqa: E402
 
 OUTAGES = int(os.environ.get("OUTAGES", "3"))
 LONGEST = float(os.environ.get("LONGEST", "11"))
@@ -37,6 +39,33 @@ for n in range(1 << 60):
         sys.exit("another answer")
     time.sleep(0.02)
 """
+
+# Before the guest writes: it takes one connection and no second, and answers each line with itself.
+ECHO = """
+nc -l -p 7 -e cat &
+until netstat -ltn | grep -q ':7 '; do usleep 50000; done
+"""
+
+
+class Caller:
+    """Counts over one connection to the guest. `broken`: why it does not any more."""
+
+    def __init__(self, port):
+        self.last, self.broken = 0, None
+        self.line = socket.create_connection(("127.0.0.1", port))
+        threading.Thread(target=self.count, daemon=True).start()
+
+    def count(self):
+        try:
+            with self.line, self.line.makefile("rb") as answers:
+                for n in itertools.count(1):
+                    self.line.sendall(b"%d\n" % n)
+                    if (answer := answers.readline()) != b"%d\n" % n:
+                        raise ConnectionError(f"{n} was answered with {answer}")
+                    self.last = n
+                    time.sleep(0.02)
+        except OSError as error:
+            self.broken = error
 
 
 class Listener(socketserver.ThreadingTCPServer):
@@ -81,17 +110,18 @@ class Outages(Case):
         self.nodes.ok(
             "vm", "create", "talker", "--node", "1", "--backend", "process", "--command", command
         )
-        disk = self.folder / "disk.raw"
-        disk.write_bytes(recording_disk.image())
-        self.nodes.ok("image", "add", "records", str(disk))
+        guest = writing_guest.flags(self.folder, {"writer": (ECHO + writing_guest.WRITER).encode()})
+        port = free_port()
         self.nodes.ok(
-            "vm", "create", "writer", "--node", "1", "--image", "records", "--copies", "2",
-            "--memory", "32M",
+            "vm", "create", "writer", "--node", "1", "--disk", "1G", "--copies", "2",
+            "--port", f"{port}:7", *guest,
         )
         self.pids = {}
         for name in ("talker", "writer"):
             words = ("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
             self.pids[name] = self.nodes.ok(*words, timeout=BOOT_SECONDS + 5)["pid"]
+        eventually("the guest listens and writes", self.written, BOOT_SECONDS)
+        self.caller = Caller(port)
         self.both_go_on()
         self.copies_in_sync()
 
@@ -111,12 +141,14 @@ class Outages(Case):
         return log.read_text(errors="replace")
 
     def written(self):
-        return recording_disk.last(self.console(), "done")
+        return writing_guest.last(self.console(), "done")
 
     def both_go_on(self):
-        said, written = self.listener.last, self.written()
+        said, written, answered = self.listener.last, self.written(), self.caller.last
         eventually("the process talks on", lambda: self.listener.last > said)
         eventually("the guest writes on", lambda: self.written() > written, BOOT_SECONDS)
+        eventually("the guest answers", lambda: self.caller.last > answered or self.caller.broken)
+        self.assertIsNone(self.caller.broken, "the guest's connection has ended")
 
     def outage(self, who, seconds):
         """Of all hosts, of all but the one with the VMs, or of that one."""
@@ -146,10 +178,10 @@ class Outages(Case):
                 lambda vm: vm["phase"] == "running" and vm["pid"] == p
             )(self.nodes.ok("vm", "show", n)))
         self.assertEqual(self.listener.connections, 1, "it had to connect again")
-        self.assertEqual(self.console().count("found "), 1, "the guest was booted again")
+        self.assertEqual(self.console().count("guest ready"), 1, "the guest was booted again")
         written = self.written()
         for file in self.copies_in_sync():
-            self.assertEqual(recording_disk.missing(file, written), [], file)
+            self.assertEqual(writing_guest.records(file, written), [], file)
 
 
 if __name__ == "__main__":
