@@ -148,6 +148,12 @@ class Network(Case):
                 self.assertEqual(page, "blixard guest\n")
             self.assertEqual(at(first, "curl", "-sm", "8", "http://127.0.0.1:8081/"),
                              "blixard guest\n")
+        with self.subTest("not on ::1, which refuses at once: localhost goes on to 127.0.0.1"):
+            for node in (first, second):
+                tried = at(node, "curl", "-sm", "8", "-w", "%{exitcode}", "http://[::1]:8080/")
+                self.assertEqual(tried, "7")  # no connection; 28: no answer
+                self.assertEqual(at(node, "curl", "-sm", "8", "http://localhost:8080/"),
+                                 "blixard guest\n")
 
         with self.subTest("on the hosts' own LAN"):
             mac = self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0")["mac"]
