@@ -56,6 +56,18 @@ class host_plan : public ::testing::Test {
     }
     f.create(spec, node);
   }
+  /// With IPv6. The VM "web" on node 1 is in the default network and in "shop".
+  void begin_with_two_links() {
+    begin(routed, 0xc253d65d45000001U);
+    pb::Command shop;
+    shop.mutable_network_create()->set_name("shop");
+    shop.mutable_network_create()->set_subnet("10.88.0.0/24");
+    ASSERT_EQ(f.run(shop).error(), 0U);
+    auto spec = fixture::spec_of("web");
+    spec.add_nics();
+    spec.add_nics()->set_network("shop");
+    f.create(spec, 1);
+  }
   [[nodiscard]] picture all() const { return picture{f.sm.for_hosts()}; }
   [[nodiscard]] plan on(std::uint64_t node) const {
     return plan_for(
@@ -380,15 +392,7 @@ TEST_F(host_plan, a_kernel_that_counts_no_guests_has_walls_all_the_same) {
 }
 
 TEST_F(host_plan, a_vm_s_share_of_connections_is_divided_among_its_addresses) {
-  begin(routed, 0xc253d65d45000001U);
-  pb::Command shop;
-  shop.mutable_network_create()->set_name("shop");
-  shop.mutable_network_create()->set_subnet("10.88.0.0/24");
-  ASSERT_EQ(f.run(shop).error(), 0U);
-  auto spec = fixture::spec_of("web");
-  spec.add_nics();
-  spec.add_nics()->set_network("shop");
-  f.create(spec, 1);
+  begin_with_two_links();
   EXPECT_THAT(
       plan_for(all(), {.self = node_id{1}, .has_ipv6 = true, .connections_max = 400}).filter,
       AllOf(
@@ -478,15 +482,7 @@ TEST_F(host_plan, a_bridge_needs_no_network_of_its_own) {
 }
 
 TEST_F(host_plan, a_link_besides_the_first_leads_to_its_own_network) {
-  begin(routed, 0xc253d65d45000001U);
-  pb::Command shop;
-  shop.mutable_network_create()->set_name("shop");
-  shop.mutable_network_create()->set_subnet("10.88.0.0/24");
-  ASSERT_EQ(f.run(shop).error(), 0U);
-  auto spec = fixture::spec_of("web");
-  spec.add_nics();
-  spec.add_nics()->set_network("shop");
-  f.create(spec, 1);
+  begin_with_two_links();
   const auto vm = f.vm("web");
   ASSERT_EQ(vm.nics_size(), 2);
   EXPECT_THAT(vm.nics(1).address6(), HasSubstr("::a58:"));
