@@ -1,6 +1,9 @@
 #include "actors/images.hpp"
 
 #include <algorithm>
+#include <caf/actor_system.hpp>
+#include <caf/event_based_actor.hpp>
+#include <caf/send.hpp>
 #include <utility>
 
 #include "actors/frames.hpp"
@@ -20,7 +23,24 @@ constexpr routing::buffer_classes piece_buffers{
      {images::piece_head_max + images::fetched_bytes, 0, images::fetched_at_once},
      {images::piece_head_max + images::piece_bytes, 0, 2}}};
 
+pb::Answer answer_in(const local_answer& a) {
+  pb::Answer result;
+  if (!parse(result, a.frame->body())) result.set_error(static_cast<std::uint32_t>(errc::internal));
+  return result;
+}
+
 }  // namespace
+
+// Only the router knows the actor that hears the answer: it ends when the router lets go of it.
+void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
+  const auto hears = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
+    return {[done](const local_answer& a) { done(answer_in(a)); }};
+  });
+  const frame_header header{
+      .kind = frame_kind::query, .deadline_ms = deadline_ms, .request = request_id{1}};
+  caf::anon_send(to.router, local_request{frame::make(header, to_slice(q)),
+                                          caf::actor_cast<caf::strong_actor_ptr>(hears)});
+}
 
 image_manager::image_manager(caf::actor_config& config, const links& to, shared_facts& facts,
                              images::stock& stock)
@@ -96,8 +116,7 @@ void image_manager::propose(const image_command& c) {
 }
 
 void image_manager::heard(const local_answer& a) {
-  pb::Answer result;
-  if (!parse(result, a.frame->body())) result.set_error(static_cast<std::uint32_t>(errc::internal));
+  const auto result = answer_in(a);
   if (a.request == looking_) return take_page(result);
   const auto asked = proposed_.extract(a.request);
   if (!asked.empty() && asked.mapped()) asked.mapped()(result);

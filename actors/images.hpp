@@ -21,6 +21,9 @@
 
 namespace blixard::actors {
 
+/// An images::look_up_fn. Any thread, while the router lives.
+void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done);
+
 class image_manager final : public images_actor::base {
  public:
   image_manager(caf::actor_config& config, const links& to, shared_facts& facts,

@@ -24,6 +24,7 @@
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/vm_files.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::actors {
@@ -405,16 +406,19 @@ vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const 
     answer(from, a);
     return nullptr;
   }
-  if (frame->header().kind == frame_kind::local && frame->header().target) {
-    // It was sent here because another node took this one for the VM's: the VM has moved since.
-    refuse(from,
-           make_error(errc::invalid_state, "VM " + wanted.name() + " is moving", "try again"));
-    return nullptr;
-  }
+  pass_on(from, *vm, frame, where);
+  return nullptr;
+}
+
+void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
+                           node_id where) {
+  // It was sent here because another node took this one for the VM's: the VM has moved since.
+  if (frame->header().kind == frame_kind::local && frame->header().target)
+    return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is moving",
+                                   "try again"));
   auto header = frame->header();
   header.kind = frame_kind::local;
   post(to_.router, reroute{from, frame->with_header(header), where});
-  return nullptr;
 }
 
 bool state_reader::answers_us(node_id node) const {
@@ -524,14 +528,28 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
 
-/// What is about files of images; a snapshot is taken where its VM is.
+/// It is taken where its VM is. Of a VM that is on no node: where its disks are, or here.
+void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
+                            const frame_ptr& frame) {
+  const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
+  if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
+  const auto nodes =
+      vm->node() != 0 ? std::vector{vm->node()} : state::homes_of(*vm, machine_.inventory()->level);
+  if (nodes.empty() || std::ranges::find(nodes, facts_.self.value()) != nodes.end())
+    return post(to_.images, local_query{from, with_own_memory(frame)});
+  const auto there = std::ranges::find_if(
+      nodes, [&](std::uint64_t node) { return node == vm->node() || answers_us(node_id{node}); });
+  if (there != nodes.end()) return pass_on(from, *vm, frame, node_id{*there});
+  refuse(from, make_error(errc::unavailable,
+                          "the disks of VM '" + wanted.vm() + "' are on node " +
+                              state::names_of(*machine_.inventory())(nodes.front()) +
+                              ", which does not answer",
+                          "see `node list`"));
+}
+
+/// What is about files of images.
 void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
-  if (q.job_start().has_snapshot()) {
-    pb::VmRef vm;
-    vm.set_tenant(q.job_start().snapshot().tenant());
-    vm.set_name(q.job_start().snapshot().vm());
-    if (!vm_here(from, vm, "there is nothing to take a snapshot of", frame)) return;
-  }
+  if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 

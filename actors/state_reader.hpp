@@ -98,6 +98,8 @@ class state_reader {
   void console(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] vm_ptr vm_here(const origin& from, const pb::VmRef& vm, const char* what_follows,
                                const frame_ptr& frame);
+  void pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
+  void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
   void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "actors/images.hpp"
 #include "messages/cluster.pb.h"
 
 namespace blixard::apps {
@@ -22,6 +23,7 @@ std::unique_ptr<images::stock> make_stock(
       .self = config.id,
       .tls = tls,
       .propose = propose,
+      .look_up = [&to](const pb::Query& q, auto done) { actors::look_up(to, q, std::move(done)); },
       .snapshot = std::move(snapshot),
       .log = std::move(log)});
 }

@@ -272,16 +272,16 @@ tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
     const auto to = std::make_shared<line>();
     to->progress = progress_of(j, "copying", 0);
     auto taken = to->came.get_future();
-    snapshot_({.tenant = std::string{tenant_or_default(what.tenant())},
-               .vm = what.vm(),
-               .target = target,
-               .saved = files_.temporary("saved", id_text(j.wanted.id())),
-               .progress =
-                   [to](std::uint64_t done, std::uint64_t) {
-                     const std::scoped_lock lock{to->mutex};
-                     return to->progress && to->progress(done);
-                   },
-               .done = [to](result r) { to->came.set_value(std::move(r)); }});
+    others_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
+                      .vm = what.vm(),
+                      .target = target,
+                      .saved = files_.temporary("saved", id_text(j.wanted.id())),
+                      .progress =
+                          [to](std::uint64_t done, std::uint64_t) {
+                            const std::scoped_lock lock{to->mutex};
+                            return to->progress && to->progress(done);
+                          },
+                      .done = [to](result r) { to->came.set_value(std::move(r)); }});
     while (taken.wait_for(100ms) != std::future_status::ready) {
       if (goes_on(j)) continue;
       const std::scoped_lock lock{to->mutex};
@@ -296,12 +296,41 @@ tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
   }
 }
 
+tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
+  pb::Query q;
+  q.mutable_vm_show()->set_tenant(j.wanted.snapshot().tenant());
+  q.mutable_vm_show()->set_name(j.wanted.snapshot().vm());
+  return ask(j, [&](auto done) { others_.look_up(q, std::move(done)); })
+      .map([](const pb::Answer& a) { return a.vm(); });
+}
+
+/// By the supervisor that has the VM. Nothing keeps a VM that is on no node from starting
+/// meanwhile: its copies count only if it has not.
+tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::string& target) const {
+  const auto before = find_vm(j);
+  if (!before) return tl::unexpected(before.error());
+  if (before->node() != 0) return order_snapshot(j, target);
+  auto facts = others_.copy_unplaced(
+      *before, target, [&](std::uint64_t bytes) { return progress_of(j, "copying", bytes); });
+  if (!facts) return facts;
+  const auto after = find_vm(j);
+  if (after && after->id() == before->id() && after->generation() == before->generation() &&
+      after->copies_generation() == before->copies_generation())
+    return facts;
+  for (const auto& disk : facts->disks) ::unlink(disk.file.c_str());
+  if (!after) return tl::unexpected(after.error());
+  return tl::unexpected(make_error(
+      errc::conflict,
+      "VM '" + before->spec().name() + "' was started or changed while its disks were copied",
+      "run the command again"));
+}
+
 /// What the guest had written at one moment, as an image like any other. Without a name it becomes
 /// none: its files are there to be read, and go then.
 tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   const auto& what = j.wanted.snapshot();
   const auto path = files_.temporary("job", id_text(j.wanted.id()));
-  auto facts = order_snapshot(j, path);
+  auto facts = copy_disks(j, path);
   if (!facts) return tl::unexpected(facts.error());
   checked done;
   for (std::size_t i = 0; i < facts->disks.size() && facts->still; ++i) {
@@ -442,26 +471,34 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
+  const auto a = ask(j, [&](auto done) { others_.propose(c, std::move(done)); });
+  if (!a) return tl::unexpected(a.error());
+  if (a->images().items_size() != 1)
+    return tl::unexpected(make_error(errc::internal, "the answer names no image"));
+  return a->images().items(0);
+}
+
+/// Again where it may work in a moment.
+tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) const {
   for (int i = 1;; ++i) {
     if (!goes_on(j)) return tl::unexpected(why_not());
-    const auto a = ask(j, c);
+    auto a = ask_once(j, send);
     const auto code = static_cast<errc>(a.error());
-    if (code == errc::ok && a.images().items_size() == 1) return a.images().items(0);
+    if (code == errc::ok) return a;
     if (i == tries || !is_passing(code))
-      return tl::unexpected(
-          make_error(code == errc::ok ? errc::internal : code, a.message(), a.hint()));
+      return tl::unexpected(make_error(code, a.message(), a.hint()));
     std::this_thread::sleep_for(try_again);
   }
 }
 
-pb::Answer jobs::ask(const job& j, const pb::Command& command) const {
+pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
   struct slot {
     std::mutex mutex;
     std::condition_variable came;
     std::optional<pb::Answer> answer;
   };
   auto s = std::make_shared<slot>();  // an answer may come when nobody waits any more
-  propose_(command, [s](const pb::Answer& a) {
+  send([s](const pb::Answer& a) {
     const std::scoped_lock lock{s->mutex};
     s->answer = a;
     s->came.notify_all();

@@ -28,16 +28,27 @@ using propose_fn = std::function<void(pb::Command, std::function<void(const pb::
 /// As vm::supervisor::take_snapshot.
 using snapshot_fn = std::function<void(vm::snapshot_order)>;
 
+/// Has the leader answer a question of this node; the answer comes from any thread.
+using look_up_fn = std::function<void(const pb::Query&, std::function<void(const pb::Answer&)>)>;
+
+/// Who hears how far the copy of a disk of that size is.
+using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
+/// Copies the disks of a VM that is on no node into new files, named as snapshot_order::target.
+using copy_fn = std::function<tl::expected<vm::snapshot_facts, error>(
+    const pb::Vm&, const std::string& target, const progress_of_disk&)>;
+
 class jobs {
  public:
+  /// Who does what a job cannot do itself.
+  struct helpers {
+    propose_fn propose;
+    look_up_fn look_up;
+    snapshot_fn snapshot;
+    copy_fn copy_unplaced;
+  };
   /// `patience`: a client that has not asked for so long is gone.
-  jobs(const store& files, std::uint64_t self, propose_fn propose, snapshot_fn snapshot,
-       std::chrono::milliseconds patience)
-      : files_(files),
-        self_(self),
-        propose_(std::move(propose)),
-        snapshot_(std::move(snapshot)),
-        patience_(patience) {}
+  jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds patience)
+      : files_(files), self_(self), others_(std::move(others)), patience_(patience) {}
   ~jobs() { stop(); }
   jobs(const jobs&) = delete;
   jobs& operator=(const jobs&) = delete;
@@ -89,6 +100,9 @@ class jobs {
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
   [[nodiscard]] tl::expected<vm::snapshot_facts, error> order_snapshot(
       job& j, const std::string& target) const;
+  [[nodiscard]] tl::expected<pb::Vm, error> find_vm(const job& j) const;
+  [[nodiscard]] tl::expected<vm::snapshot_facts, error> copy_disks(job& j,
+                                                                   const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
   [[nodiscard]] checked keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
   [[nodiscard]] checked bring(job& j, const std::string& path) const;
@@ -96,14 +110,16 @@ class jobs {
   [[nodiscard]] pb::Firmware firmware_in(const std::string& path, const std::string& format,
                                          const std::function<bool()>& go_on) const;
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
-  [[nodiscard]] pb::Answer ask(const job& j, const pb::Command& command) const;
+  /// Sends a request, and has the answer told to what it is given.
+  using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;
+  [[nodiscard]] tl::expected<pb::Answer, error> ask(const job& j, const send_fn& send) const;
+  [[nodiscard]] pb::Answer ask_once(const job& j, const send_fn& send) const;
   [[nodiscard]] progress_fn progress_of(job& j, const char* doing, std::uint64_t total) const;
   [[nodiscard]] std::string path_of_upload(std::uint64_t id) const;
 
   const store& files_;
   const std::uint64_t self_;
-  const propose_fn propose_;
-  const snapshot_fn snapshot_;
+  const helpers others_;
   const std::chrono::milliseconds patience_;
   std::atomic<bool> stopping_{false};
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // one thread's, as answers are

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <ctime>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -66,7 +67,11 @@ std::uint64_t rank(const std::string& hash, std::uint64_t node) {
 stock::stock(settings s)
     : settings_(std::move(s)),
       store_(settings_.data_dir),
-      jobs_(store_, settings_.self.value(), settings_.propose, settings_.snapshot,
+      jobs_(store_, settings_.self.value(),
+            {.propose = settings_.propose,
+             .look_up = settings_.look_up,
+             .snapshot = settings_.snapshot,
+             .copy_unplaced = std::bind_front(&stock::copy_unplaced, this)},
             settings_.patience) {}
 
 stock::~stock() { stop(); }
@@ -363,7 +368,10 @@ void stock::make_some() {
 
 checked stock::make(const vm::disk_base& disk) const {
   const auto path = store_.temporary("making", disk.disk);
-  auto done = has_room(store_.directory(), 0).and_then([&] { return fill(disk, path); });
+  const auto go_on = [this](std::uint64_t) {
+    return !stopping_.load() && has_room(store_.directory(), 0).has_value();
+  };
+  auto done = has_room(store_.directory(), 0).and_then([&] { return fill(disk, path, go_on); });
   if (done && size_of(path) < disk.bytes &&
       ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
     done = tl::unexpected(system_error("cannot set the size of " + path));
@@ -378,14 +386,11 @@ checked stock::make(const vm::disk_base& disk) const {
 
 /// A qcow2 image is unpacked once for all disks that are made of it, as long as they come within
 /// the hour that such a file stays; or each time, where there is little space.
-checked stock::fill(const vm::disk_base& disk, const std::string& path) const {
+checked stock::fill(const vm::disk_base& disk, const std::string& path,
+                    const progress_fn& progress) const {
   const auto image = store_.path_of(disk.hash);
-  const auto go_on = [this] {
-    return !stopping_.load() && has_room(store_.directory(), 0).has_value();
-  };
-  const auto copy = [&](const std::string& from) {
-    return copy_file(from, path, [&](std::uint64_t) { return go_on(); });
-  };
+  const auto go_on = [&] { return progress(0); };
+  const auto copy = [&](const std::string& from) { return copy_file(from, path, progress); };
   const auto unpack = [&](const std::string& to) {
     return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to}, go_on);
   };

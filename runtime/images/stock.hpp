@@ -41,6 +41,7 @@ class stock {
     node_id self;
     std::shared_ptr<net::tls_credentials> tls;
     propose_fn propose;
+    look_up_fn look_up;
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
     std::chrono::seconds forget_after{600};  // what no image names
@@ -112,7 +113,13 @@ class stock {
   void make_some();
   [[nodiscard]] std::shared_ptr<order> next_order();
   [[nodiscard]] checked make(const vm::disk_base& disk) const;
-  [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path) const;
+  [[nodiscard]] checked fill(const vm::disk_base& disk, const std::string& path,
+                             const progress_fn& progress) const;
+  /// A copy_fn, in the thread of its job (unplaced.cpp).
+  [[nodiscard]] tl::expected<vm::snapshot_facts, error> copy_unplaced(
+      const pb::Vm& vm, const std::string& target, const progress_of_disk& progress);
+  [[nodiscard]] checked copy_base(const pb::Vm& vm, const vm::disk_base& disk,
+                                  const std::string& path, const progress_fn& progress);
   [[nodiscard]] std::string how_far(const order& o) const;
   [[nodiscard]] bool is_hopeless(const order& o) const;
   [[nodiscard]] std::vector<std::string> forget_unnamed();

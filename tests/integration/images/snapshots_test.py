@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -150,8 +151,8 @@ class Snapshots(Case):
         grown = cluster.ok("snapshot", "create", "web@grown")
         self.assertEqual(grown["files"][1]["disk_bytes"], 3 << 20)
         cluster.ok("snapshot", "restore", "web", "both")
-        nowhere = self.refused(cluster, "snapshot", "create", "web@again")
-        self.assertIn("`vm start web`", nowhere["hint"])
+        again = cluster.ok("snapshot", "create", "web@again")
+        self.assertEqual(again["files"][0]["sha256"], taken["files"][0]["sha256"])
         cluster.ok("vm", "start", "web")
         self.counts(cluster, "web")
         self.assertEqual(content("data"), 500)
@@ -185,6 +186,44 @@ class Snapshots(Case):
         new = next(self.folder.glob("web.more.*.qcow2"))
         subprocess.run(["qemu-img", "convert", "-O", "raw", new, self.folder / "more"], check=True)
         self.assertEqual((self.folder / "more").read_bytes(), bytes(3 << 20))
+
+    def test_a_vm_that_is_on_no_node_can_be_kept(self):
+        cluster = self.start(3)
+        self.counts(cluster, "web", 3)
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for=stopped")
+
+        def kept(name, by=cluster):
+            """The disks in its backup, its own first."""
+            folder = pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+            by.ok("backup", "create", name, str(folder / "vm.qcow2"))
+            out = []
+            for file in (folder / "vm.qcow2", *folder.glob("vm.*.qcow2")):
+                subprocess.run(["qemu-img", "convert", "-O", "raw", file, folder / "raw"], check=True)
+                out.append((folder / "raw").read_bytes())
+            return out
+
+        [used] = kept("web")
+        self.assertGreater(counting_disk.counted(used), 3)
+        cluster.ok("snapshot", "create", "web", "good")
+        cluster.ok("vm", "create", "blank", "--stopped", "--disk", "2M", *SMALL)
+        self.assertEqual(kept("blank"), [bytes(2 << 20)])
+
+        cluster.ok("vm", "create", "clone", "--stopped", "--image", "good", "--disk", "4M", *SMALL)
+        cluster.ok("disk", "detach", "web")
+        cluster.ok("disk", "attach", "web", "clone")
+        for node in cluster:  # one of them has no copy of the used disk
+            self.assertEqual(kept("clone", node), [used.ljust(4 << 20, b"\0"), used])
+
+        cluster.ok("snapshot", "create", "clone", "both")
+        cluster.ok("snapshot", "restore", "clone", "both")
+        for node in cluster:  # one of them has to fetch the snapshot
+            self.assertEqual(kept("clone", node), [used.ljust(4 << 20, b"\0"), used])
+        self.assertFalse(cluster.ok("vm", "show", "clone")["node"], "it was given a node")
+
+        cluster.ok("vm", "create", "bare", "--stopped", *SMALL)
+        refused = self.refused(cluster, "snapshot", "create", "bare", "none")
+        self.assertIn("has no disk of its own", refused["message"])
 
     def test_a_client_that_is_interrupted_leaves_nothing(self):
         cluster = self.large()

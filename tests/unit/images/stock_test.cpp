@@ -5,9 +5,11 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <future>
 #include <optional>
 #include <string>
+#include <thread>
 
 #include "messages/proto.hpp"
 #include "runtime/images/piece.hpp"
@@ -158,6 +160,74 @@ TEST_F(busy_node, refuses_by_its_size_what_no_disk_here_has_room_for) {
   q.mutable_upload()->set_id(9);
   q.mutable_upload()->set_total(1ULL << 43U);
   EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::disk_full) << "before it is sent";
+}
+
+/// The VM "web" is on no node, and has a used disk here.
+struct unplaced_vm : one_node {
+  pb::Vm vm;
+  std::function<void()> after_a_look = [] {};
+
+  void SetUp() override {
+    one_node::SetUp();
+    vm.mutable_spec()->set_name("web");
+    vm.mutable_spec()->set_disk_bytes(4096);
+    auto& disk = *vm.add_disks();
+    disk.set_id(std::string(16, 'd'));
+    disk.set_format("raw");
+    disk.add_copies()->set_node(1);
+    fs::create_directories(file().parent_path());
+    std::ofstream(file()) << "written";
+    const auto look_up = [this](const pb::Query&, const auto& done) {
+      pb::Answer a;
+      *a.mutable_vm() = vm;
+      after_a_look();
+      done(a);
+    };
+    it.emplace(
+        stock::settings{.data_dir = folder.string(), .self = node_id{1}, .look_up = look_up});
+    ASSERT_TRUE(it->start(cluster_id{7}));
+  }
+  [[nodiscard]] fs::path file() const {
+    return folder / "disks" / vm::files_of(vm, cluster_id{7}).own_disk / "data";
+  }
+  pb::Job backed_up() {
+    pb::Query q;
+    q.mutable_job_start()->set_id(5);
+    q.mutable_job_start()->mutable_snapshot()->set_vm("web");
+    while (!it->answer(q).job().ended()) std::this_thread::yield();
+    return it->answer(q).job();
+  }
+  void expect_refusal(errc code, const std::string& words) {
+    const auto job = backed_up();
+    EXPECT_EQ(static_cast<errc>(job.error()), code);
+    EXPECT_NE(job.message().find(words), std::string::npos) << job.message();
+    EXPECT_TRUE(fs::is_empty(folder / "images"));
+  }
+};
+
+TEST_F(unplaced_vm, is_copied_with_the_size_that_its_disk_has_by_now) {
+  const auto job = backed_up();
+  ASSERT_EQ(job.image().files_size(), 1) << job.message();
+  const auto copy = store{folder.string()}.path_of(job.image().files(0).hash());
+  EXPECT_EQ(fs::file_size(copy), 4096U);
+  std::string begin(7, ' ');
+  std::ifstream(copy).read(begin.data(), 7);
+  EXPECT_EQ(begin, "written");
+}
+
+TEST_F(unplaced_vm, that_is_started_meanwhile_leaves_no_copy) {
+  after_a_look = [this] { vm.set_generation(vm.generation() + 1); };
+  expect_refusal(errc::conflict, "was started or changed");
+}
+
+TEST_F(unplaced_vm, is_not_copied_from_an_old_copy) {
+  vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
+  expect_refusal(errc::invalid_state, "no good copy");
+}
+
+TEST_F(unplaced_vm, whose_used_disk_is_missing_is_not_taken_for_empty) {
+  fs::remove(file());
+  expect_refusal(errc::invalid_state, "is missing on this node");
 }
 
 TEST_F(one_node, the_cluster_is_told_what_is_here_and_what_is_not) {
