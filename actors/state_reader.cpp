@@ -337,7 +337,7 @@ void state_reader::cluster_status(const status_query& question) {
   auto& status = *a->mutable_status();
   const auto view = facts_.raft.load();
   status.set_cluster_id(facts_.cluster.value());
-  if (view) complete_status(*view, look_around(facts_), *machine_.inventory(), status);
+  if (view) complete_status(*view, facts_, *machine_.inventory(), status);
   if (q.who().outside()) return answer(question.from, as_seen_from_outside(*a, q.who().node()));
   status.set_applied_index(machine_.applied_index().value());
   status.set_voters(machine_.voters_wanted());

@@ -57,6 +57,15 @@ state::node_sight sight_of(const raft_view& view, const link_view* links, node_i
   return out;
 }
 
+/// When the certificate ends that a node has shown this one; 0: not known. A witness does not
+/// register its own.
+std::int64_t certificate_shown(const shared_facts& facts, node_id id) {
+  if (id == facts.self) return facts.certificate_ends.load(std::memory_order_relaxed);
+  const auto view = facts.links.load();
+  const auto* link = view ? find_in(view->links, id, &link_view::one::node) : nullptr;
+  return link != nullptr ? link->certificate_ends : 0;
+}
+
 /// By this node's clock: whoever reads it may have another one. The others are nobody's concern
 /// yet.
 void keep_if_it_ends_soon(pb::MemberStatus& m) {
@@ -84,8 +93,9 @@ state::eyes look_around(const shared_facts& facts) {
   };
 }
 
-void complete_status(const raft_view& view, const state::eyes& see, const state::inventory& nodes,
-                     pb::ClusterStatus& status) {
+void complete_status(const raft_view& view, const shared_facts& facts,
+                     const state::inventory& nodes, pb::ClusterStatus& status) {
+  const auto see = look_around(facts);
   status.set_leader(view.leader.value());
   status.set_term(view.term.value());
   status.set_commit_index(view.commit.value());
@@ -95,6 +105,7 @@ void complete_status(const raft_view& view, const state::eyes& see, const state:
     const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
     m.set_role(std::string{role_in(view, id, peer)});
     if (peer != nullptr) show_progress(*peer, m);
+    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_shown(facts, id));
     keep_if_it_ends_soon(m);
     if (const auto* node = nodes.find(id))
       m.set_state(std::string{to_string(condition_of(*node->facts, see(id)))});

@@ -17,8 +17,8 @@ namespace blixard::actors {
 [[nodiscard]] state::eyes look_around(const shared_facts& facts);
 
 /// `status` has the members as the state knows them; `nodes` is that state's.
-void complete_status(const raft_view& view, const state::eyes& see, const state::inventory& nodes,
-                     pb::ClusterStatus& status);
+void complete_status(const raft_view& view, const shared_facts& facts,
+                     const state::inventory& nodes, pb::ClusterStatus& status);
 
 /// Those whose program knows the newest rules. They do not register: what their hello said is as
 /// good.

@@ -454,7 +454,7 @@ void node::spawn() {
   links_.planner = sys.spawn<actors::planner>(links_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
   succession_ = std::make_unique<succession_watch>(
-      facts_, self->disk(), advertise_, tls_,
+      facts_, self->disk(), advertise_, config_.name, tls_,
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
   links_.vm = sys.spawn<actors::vm_manager>(links_, facts_, *supervisor_, std::move(*lease_));
   links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, facts_, *images_);

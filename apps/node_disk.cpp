@@ -358,6 +358,7 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
   request.mutable_join()->set_itself(true);
   request.mutable_join()->set_level(limits::level);
   if (config.witness) request.mutable_join()->set_disk(disk);
+  if (config.witness) request.mutable_join()->set_name(config.name);
   // Whether this id is known already is asked before anything is changed, and only once: an
   // admission whose answer was lost must not look like a former life.
   std::optional<bool> was_member;

@@ -4,6 +4,7 @@
 #include <sys/prctl.h>
 
 #include <algorithm>
+#include <bit>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -17,7 +18,9 @@ namespace {
 
 using namespace std::chrono_literals;
 constexpr auto look_every = 2s;
-constexpr std::uint32_t patience_ms = 400;  // per member
+constexpr std::uint32_t patience_ms = 400;      // per member
+constexpr std::uint64_t name_every_looks = 32;  // more often at first
+constexpr std::uint32_t names_level = 2;        // from there on members keep the name of a witness
 
 struct asker {
   cluster_id cluster;
@@ -74,11 +77,13 @@ bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
 }
 
 succession_watch::succession_watch(const actors::shared_facts& facts, std::uint64_t disk,
-                                   std::string address, std::shared_ptr<net::tls_credentials> tls,
+                                   std::string address, std::string name,
+                                   std::shared_ptr<net::tls_credentials> tls,
                                    std::function<void(const std::string&)> found)
     : facts_(facts),
       disk_(disk),
       address_(std::move(address)),
+      name_(std::move(name)),
       tls_(std::move(tls)),
       found_(std::move(found)),
       thread_([this] { run(); }) {}
@@ -95,8 +100,11 @@ succession_watch::~succession_watch() {
 void succession_watch::run() {
   prctl(PR_SET_NAME, "blixard-succ");
   bool was_lonely = false;
-  while (wait()) {
+  bool is_named = !facts_.witness;
+  for (std::uint64_t look = 1; wait(); ++look) {
     const bool lonely = is_lonely();
+    const bool is_due = std::has_single_bit(look) || look % name_every_looks == 0;
+    if (!is_named && !lonely && is_due) is_named = tell_name();
     if (!std::exchange(was_lonely, lonely) || !lonely) continue;
     if (const auto why = ask_members(); !why.empty()) return found_(why);
   }
@@ -166,6 +174,32 @@ void succession_watch::tell_address(const endpoint& member, const slice& questio
   const auto told = ask(member, as, to_slice(request), frame_kind::admin);
   if (told && told->error() == 0)
     spdlog::info("the others know now that this node is at {}", address_);
+}
+
+/// By a join, too. That adds no witness again that was removed.
+bool succession_watch::tell_name() const {
+  const auto links = facts_.links.load();
+  if (!links) return false;
+  const auto leader =
+      std::ranges::find(links->links, facts_.flags->leader(), &actors::link_view::one::node);
+  if (leader == links->links.end()) return false;
+  const auto where = parse_endpoint(leader->where.to_string());
+  if (!where) return false;
+  const asker as{facts_.cluster, tls_};
+  pb::Query q;
+  q.mutable_cluster_status();
+  const auto seen = ask(*where, as, to_slice(q));
+  if (!seen || seen->status().level() < names_level) return false;
+  const auto& members = seen->status().members();
+  const auto self = std::ranges::find(members, facts_.self.value(), &pb::MemberStatus::id);
+  if (self == members.end()) return false;
+  if (self->name() == name_) return true;
+  pb::AdminRequest request;
+  request.mutable_join()->set_node(facts_.self.value());
+  request.mutable_join()->set_address(self->address());
+  request.mutable_join()->set_name(name_);
+  const auto told = ask(*where, as, to_slice(request), frame_kind::admin);
+  return told && told->error() == 0;
 }
 
 }  // namespace blixard::apps

@@ -28,6 +28,9 @@
 // And one that is registered at another address than its own has that changed. Whoever it has
 // dialled knows already (runtime/net/peer_address.hpp); clients and those to come do not.
 //
+// A witness also has its name noted, where the members know it by another one or by none: it was
+// renamed, or has joined before they could keep names.
+//
 // Limits: 16 former disks are kept.
 #pragma once
 
@@ -65,11 +68,11 @@ namespace blixard::apps {
 /// a registration.
 class succession_watch {
  public:
-  /// `facts` outlives this object; `disk` is that of this node's lease page, `address` what others
-  /// are told. `found` is called in the thread, once, with the reason for a person. `tls`: as whom
-  /// to ask; null: without TLS.
+  /// `facts` outlives this object; `disk` is that of this node's lease page, `address` and `name`
+  /// what others are told. `found` is called in the thread, once, with the reason for a person.
+  /// `tls`: as whom to ask; null: without TLS.
   succession_watch(const actors::shared_facts& facts, std::uint64_t disk, std::string address,
-                   std::shared_ptr<net::tls_credentials> tls,
+                   std::string name, std::shared_ptr<net::tls_credentials> tls,
                    std::function<void(const std::string&)> found);
   /// Returns within three seconds, mostly at once.
   ~succession_watch();
@@ -83,10 +86,13 @@ class succession_watch {
   /// Why this node is none any more; empty: nobody says so.
   [[nodiscard]] std::string ask_members();
   void tell_address(const endpoint& member, const slice& question) const;
+  /// False: that is still to be done.
+  [[nodiscard]] bool tell_name() const;
 
   const actors::shared_facts& facts_;
   const std::uint64_t disk_;
   const std::string address_;
+  const std::string name_;
   const std::shared_ptr<net::tls_credentials> tls_;
   const std::function<void(const std::string&)> found_;
   std::mutex lock_;

@@ -73,7 +73,9 @@ void membership::join(const origin& from, const pb::AdminRequest& request) {
   context.set_node(wish.node());
   context.set_address(wish.address());
   if (wish.witness() && wish.itself()) context.set_disk(wish.disk());
-  const bool member = b_.core.configuration().contains(node_id{wish.node()});
+  const auto& conf = b_.core.configuration();
+  if (wish.witness() || conf.is_witness(node_id{wish.node()})) context.set_name(wish.name());
+  const bool member = conf.contains(node_id{wish.node()});
   const auto fresh = wish.witness() ? raft::conf_op::witness : raft::conf_op::learner;
   change(from, {.changes = {{member ? raft::conf_op::update : fresh, node_id{wish.node()}}},
                 .context = to_slice(context)});

@@ -55,6 +55,13 @@ objection of_kind(objection_kind kind) {
   return o;
 }
 
+/// Only the admission of a witness brings a disk without a registration. Up to level 1 it counts as
+/// a node that is joining.
+bool is_witness(const request& r, const pb::Node& node) {
+  return r.in.level >= codes_level && node.state() == pb::NODE_JOINING && node.incarnation() == 0 &&
+         node.disk() != 0;
+}
+
 bool check_identity(const request& r, const node_usage& n, collector& c) {
   if (r.names_no_node && c.add(of_kind(objection_kind::unnamed))) return true;
   if (r.pinned && n.id != r.pinned && c.add(of_kind(objection_kind::pinned))) return true;
@@ -64,6 +71,7 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
     objection o = of_kind(objection_kind::state);
     o.state = n.facts->state();
     o.removed = n.facts->removed();
+    o.witness = is_witness(r, *n.facts);
     if (c.add(o)) return true;
   }
   if (!has_backend(*n.facts, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
@@ -146,6 +154,7 @@ reason backend_reason(const request& r, const pb::Node& n) {
 /// Why a node takes nobody. Up to level 1 there are fewer words for it.
 reason state_reason(const request& r, const pb::Node& node, const objection& o) {
   if (o.removed && o.state != pb::NODE_LEFT) return make_reason(reason::NODE_LEAVES);
+  if (o.witness) return make_reason(reason::NODE_STATE, {pb::NODE_JOINING, 1});
   auto state = o.state;
   if (r.in.level >= codes_level && state == pb::NODE_DISK_FULL && node.read_only())
     return make_reason(reason::READ_ONLY);
@@ -316,6 +325,7 @@ void describe(const request& r, const node_usage& n, const std::vector<objection
 }
 
 void cheapest_fix::offer(node_id node, const std::vector<objection>& against) {
+  if (std::ranges::any_of(against, &objection::witness)) return;  // nothing helps
   std::uint64_t sum = 0;
   for (const auto& o : against) sum += effort(o);
   if (node_ && sum >= effort_) return;
@@ -350,7 +360,7 @@ reasons fixes_where_pinned(const inventory& in, const pb::Vm& vm, node_id reside
   options.resident = resident;
   request r = make_request(in, vm.spec(), options);
   const auto* node = r.pinned ? in.find(r.pinned) : nullptr;
-  if (node == nullptr) return {};
+  if (node == nullptr || is_witness(r, *node->facts)) return {};
   std::vector<objection> against;
   if (find_objections(r, *node, &against)) return {};
   const std::array only{r.pinned.value()};

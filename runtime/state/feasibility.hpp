@@ -88,6 +88,7 @@ struct objection {
   std::uint64_t total = 0;  // of a resource: the node's capacity
   pb::NodeState state = pb::NODE_READY;
   bool removed = false;  // with `state`: it is no member any more
+  bool witness = false;  // with `state`: it will never register
 };
 
 /// True if nothing stands against the node. With `out`: collects every objection, else stops at the

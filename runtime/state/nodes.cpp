@@ -30,6 +30,8 @@ namespace {
 
 constexpr std::size_t text_max_bytes = 1024;
 constexpr std::uint64_t amount_max = 1ULL << 50;  // so that sums over nodes_max nodes fit
+/// From there on a witness, which does not register, has the name that it has joined with.
+constexpr std::uint32_t witness_name_level = 2;
 
 void no_such_node(node_id id, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");
@@ -404,7 +406,10 @@ void node_commands::learn_address(const pb::ConfChange& change) {
   pb::Node now;
   if (old && old->state() != pb::NODE_LEFT) now = *old;
   const bool other_disk = who.disk() != 0 && (!old || old->disk() != who.disk());
-  if (old && now.address() == who.address() && !now.removed() && !other_disk) return;
+  const bool other_name = level() >= witness_name_level && !who.name().empty() &&
+                          who.name().size() <= text_max_bytes && who.name() != now.name();
+  if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name) return;
+  if (other_name) now.set_name(who.name());
   if (other_disk) replace_disk(old.get(), who.disk(), now);
   now.set_removed(false);
   if (now.state() == pb::NODE_DRAINING) now.set_state(state_while_there(now));

@@ -315,7 +315,8 @@ std::string of_node(const voice& v, const reason& why) {
     case reason::NAMES_NO_NODE:
       return "manual placement names no node";
     case reason::NODE_STATE:
-      return std::string{state_text(first)};
+      return number_of(why, 1) != 0 ? "is a witness: it runs no VMs"
+                                    : std::string{state_text(first)};
     case reason::NODE_LEAVES:
       return leaving_text();
     case reason::NODE_STOPS:

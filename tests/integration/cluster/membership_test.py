@@ -188,7 +188,7 @@ class Membership(Case):
         cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
         payload = "what-a-witness-never-sees"
         cluster.ok("kv", "put", "before", payload)
-        witness = cluster.add("--witness")
+        witness = cluster.add("--witness", "--name", "arbiter")
 
         def shown():
             nodes = {n["id"]: n for n in cluster.ok("cluster", "status")["nodes"]}
@@ -219,7 +219,11 @@ class Membership(Case):
         cluster.ok("vm", "create", "large", "--stopped", "--memory", "32T", "--command", "true")
         explained = str(cluster.ok("vm", "explain", "large"))
         self.assertIn("is a witness: it runs no VMs", explained)
-        self.assertNotIn("node 3", explained, "no fix waits for it")
+        self.assertNotIn("node arbiter", explained, "no fix waits for it")
+        refused = str(cluster.ctl("vm", "create", "huge", "--memory", "32T", "--command", "true"))
+        self.assertIn("is a witness: it runs no VMs", refused)
+        self.assertNotIn("registered", refused)
+        self.assertEqual(cluster.ok("node", "show", "arbiter")["id"], 3)
         cluster.ok("vm", "set", "a", "--node", "any")
         code, answer = witness.ctl("kv", "get", "after", "--stale")
         self.assertEqual((code, answer["error"]["code"]), (6, "invalid_state"))
@@ -227,7 +231,9 @@ class Membership(Case):
         # One node with data is enough, as long as the witness is there; and it stays a witness.
         witness.kill()
         witness.flags.remove("--witness")
+        witness.flags[witness.flags.index("arbiter")] = "referee"
         witness.start()
+        eventually("it has its new name", lambda: cluster.ctl("node", "show", "referee")[0] == 0)
         leader = cluster.leader()
         other = next(n for n in cluster.running() if n not in (leader, witness))
         other.kill()

@@ -169,6 +169,20 @@ class Works(TlsCase):
         sizes = [int(n) for n in re.findall(r"sending snapshot \d+ \((\d+) bytes\)", cluster[0].log())]
         self.assertGreater(max(sizes), 1_000_000)
 
+    def test_a_witness_has_a_name_and_a_certificate_that_ends(self):
+        cluster = self.tls_cluster(2)
+        self.certs.make(3, days=5)
+        witness = cluster.add("--witness", *self.certs.flags("node-3"))
+
+        def ending():
+            nodes = cluster.ok("cluster", "status")["nodes"]
+            return [n["name"] for n in nodes if n["certificate_ends"]]
+
+        eventually("it is the only one that ends soon", lambda: ending() == ["node-3"])
+        witness.kill()
+        witness.start("--name", "arbiter")
+        eventually("it has its new name", lambda: ending() == ["arbiter"])
+
     def test_new_certificates_are_used_without_a_restart(self):
         cluster = self.tls_cluster(3)
         first, _, third = cluster

@@ -14,8 +14,10 @@ using testing::GiB;
 using ::testing::HasSubstr;
 using testing::MiB;
 
-std::string joining(std::uint64_t id, std::string address, std::uint64_t disk = 0) {
+std::string joining(std::uint64_t id, std::string address, std::uint64_t disk = 0,
+                    std::string name = {}) {
   pb::NodeAddress who;
+  who.set_name(std::move(name));
   who.set_node(id);
   who.set_disk(disk);
   who.set_address(std::move(address));
@@ -392,6 +394,48 @@ TEST(conf_entry, that_admits_a_witness_with_another_disk_keeps_those_before) {
     f.apply_bytes(joining(3, "10.0.0.3:3", disk), entry_kind::conf);
   EXPECT_EQ(former().size(), limits::former_disks_max);
   EXPECT_EQ(former().back(), 148);
+}
+
+/// Node 1 has registered, and the cluster is at that level.
+void begin_at(fixture& f, std::uint32_t level) {
+  auto n = fixture::node_of(1);
+  n.set_level(level);
+  f.register_node(n);
+  pb::Command c;
+  c.mutable_cluster_level()->set_level(level);
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+}
+
+TEST(conf_entry, names_a_witness_from_level_2_on) {
+  for (const std::uint32_t level : {1, 2}) {
+    fixture f;
+    begin_at(f, level);
+    const auto name_after = [&](std::uint64_t disk, std::string name) {
+      f.apply_bytes(joining(3, "10.0.0.3:1", disk, std::move(name)), entry_kind::conf);
+      return f.node(3).name();
+    };
+    EXPECT_EQ(name_after(31, "gamma"), level == 2 ? "gamma" : "");
+    EXPECT_EQ(name_after(0, "delta"), level == 2 ? "delta" : "");
+    EXPECT_EQ(name_after(0, ""), level == 2 ? "delta" : "") << "as `cluster join` says it";
+    EXPECT_EQ(name_after(0, std::string(2000, 'x')), level == 2 ? "delta" : "");
+  }
+}
+
+TEST(conf_entry, of_a_witness_makes_no_node_that_a_vm_waits_for) {
+  for (const std::uint32_t level : {1, 2}) {
+    fixture f;
+    begin_at(f, level);
+    f.apply_bytes(joining(3, "10.0.0.3:1", 31), entry_kind::conf);
+    f.node_down(1);
+    const auto decision = f.create("web").decision();
+    ASSERT_EQ(decision.rejected_size(), 2);
+    EXPECT_THAT(decision.rejected(1).reasons(),
+                ElementsAre(level == 2 ? "is a witness: it runs no VMs"
+                                       : "is joining and has not registered yet"));
+    if (level == 2) {
+      EXPECT_EQ(decision.fix(), "bring node 1 back");
+    }
+  }
 }
 
 TEST(conf_entry, without_context_or_with_garbage_only_advances_the_index) {
