@@ -166,6 +166,7 @@ tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
 }
 
 /// It signs the certificates of nodes only: that of a client is of another one, which nodes know.
+/// An authority of scripts/certs signs both, and begins with a capital.
 bool is_of_a_cluster(const x509_ptr& authority) {
   std::array<char, 80> name{};
   X509_NAME_get_text_by_NID(X509_get_subject_name(authority.get()), NID_commonName, name.data(),

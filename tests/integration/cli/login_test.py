@@ -5,6 +5,7 @@ import hashlib
 import json
 import pathlib
 import stat
+import subprocess
 import sys
 
 import pexpect
@@ -128,6 +129,30 @@ class Login(Person):
                 self.fails(code, says, "vm", "list", BLIXARD_TOKEN=word)
         self.assertEqual(self.file.read_text(), kept)
         self.assertNotIn("blx1", self.node.log())
+
+    def test_a_login_moves_on_to_a_newer_authority_and_never_back(self):
+        self.says("login", self.word)
+        ca, cert, key = self.certs.files("node-1")
+        first, newer = cert.read_text(), self.folder / "newer"
+
+        def sign(name, by, *flags):
+            command = ["openssl", "req", "-x509", "-subj", f"/CN={name}", "-CA", by.with_suffix(".pem"),
+                       "-CAkey", by.with_suffix(".key"), *flags]
+            return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+
+        # Under its own name an authority may hand over to another key, whatever its path length.
+        authority = sign("Blixard cluster", ca, "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                         "-keyout", newer.with_suffix(".key"), "-addext", "basicConstraints=critical,CA:TRUE")
+        newer.with_suffix(".pem").write_text(authority)
+        cert.write_text(sign("node", newer, "-key", key, "-addext", "basicConstraints=CA:FALSE",
+                             "-addext", "subjectAltName=URI:blixard://node/1") + authority)
+        eventually("the login has another authority",
+                   lambda: self.says("whoami") and self.word not in self.file.read_text())
+        self.assertEqual(stat.S_IMODE(self.file.stat().st_mode), 0o600)
+        self.says("whoami")
+        self.says("whoami", BLIXARD_TOKEN=self.word)
+        cert.write_text(first)
+        eventually("the first authority is not trusted", lambda: run("whoami", env=self.env)[0] == NOT_ALLOWED)
 
     def test_in_a_terminal_the_word_is_not_shown_or_remembered_and_the_prompt_has_the_name(self):
         history = self.folder / "history"
