@@ -57,6 +57,8 @@ class replica {
           registration::pace p);
 
   [[nodiscard]] const state::machine& state() const noexcept { return machine_; }
+  /// Of the entry that was applied last.
+  [[nodiscard]] const state::applied_result& result() const noexcept { return result_; }
   [[nodiscard]] consensus::registration& registration() noexcept { return registration_; }
   [[nodiscard]] const consensus::registration& registration() const noexcept {
     return registration_;

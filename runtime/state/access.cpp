@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "runtime/base/hex.hpp"
+#include "runtime/base/planted_rights.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/rights_view.hpp"
@@ -25,7 +26,9 @@ const access_table& rows(const machine::tables& t) { return std::get<access_tabl
 
 rights of_name(const access_table::tree& names, std::string_view name) {
   const auto* row = names.find(name);
-  if (row == nullptr) row = names.find(anybody);
+  if (row == nullptr ||
+      (planted(rights_bug::empty_row_is_anybody) && row->message->grants().empty()))
+    row = names.find(anybody);
   return row == nullptr ? rights{} : rights{row->message};
 }
 
@@ -38,7 +41,8 @@ rights of_who(const inventory& nodes, const access_table::tree& names,
         node != nullptr && (node->facts->removed() || node->facts->state() == pb::NODE_LEFT);
     return is_gone ? rights::none() : rights{};
   }
-  if (!who.token().empty()) {  // the door may not have heard that it was revoked
+  // The door may not have heard that it was revoked.
+  if (!who.token().empty() && !planted(rights_bug::revoked_token_counts)) {
     const auto* token = tokens.find(std::string_view{who.token()});
     if (token == nullptr || who.name().empty() || token->message->name() != who.name())
       return rights::none();

@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "runtime/base/planted_rights.hpp"
 #include "runtime/base/sha256.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/state/level.hpp"
@@ -82,11 +83,12 @@ std::optional<error> why_not(const inventory& in, const token_table::tree& token
                       invite_again);
   const auto& invitation = *found->message;
   if (invitation.key().empty()) {
-    if (now_ms >= invitation.ends_ms())
+    if (now_ms >= invitation.ends_ms() && !planted(rights_bug::word_never_ends))
       return make_error(errc::unauthenticated,
                         "this invitation expired at " + format_utc(invitation.ends_ms()),
                         invite_again);
-  } else if (invitation.key() != claim.key() || is_over(invitation, now_ms)) {
+  } else if ((invitation.key() != claim.key() && !planted(rights_bug::word_used_twice)) ||
+             is_over(invitation, now_ms)) {
     return make_error(errc::conflict,
                       "this invitation was used at " + format_utc(invitation.used_ms()) +
                           " by the host at " + invitation.used_from() + ", as node " +
@@ -106,7 +108,7 @@ pb::ClusterSettings cluster_settings(const at_work& w) {
 
 /// Beyond all that were ever used, and none that an invitation is for. 0: there is none.
 std::uint64_t unused_id(const at_work& w) {
-  auto highest = cluster_settings(w).highest_host();
+  auto highest = planted(rights_bug::id_given_again) ? 0 : cluster_settings(w).highest_host();
   w.vms_and_nodes.inventory().nodes.for_each(
       [&](const node_usage& n) { highest = std::max(highest, n.id.value()); });
   std::vector<std::uint64_t> promised;
@@ -141,6 +143,8 @@ void claim_id(const at_work& w, const pb::HostClaim& claim, pb::Answer& answer) 
     if (const auto node = w.vms_and_nodes.node(node_id{id}); node && is_member(*node))
       note_key(w, node_id{id}, claim.key());
   }
+  if (planted(rights_bug::claim_gives_new_id) && invitation.used_ms() != w.time_ms)
+    invitation.set_host(unused_id(w));
   invitation.clear_hash();
   *answer.mutable_tokens()->add_items() = std::move(invitation);
 }

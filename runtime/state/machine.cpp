@@ -8,6 +8,7 @@
 #include "messages/byte_limits.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/base/heap.hpp"
+#include "runtime/base/planted_rights.hpp"
 #include "runtime/state/condition.hpp"
 #include "runtime/state/host_view.hpp"
 #include "runtime/state/level.hpp"
@@ -168,6 +169,10 @@ void machine::tables::execute(const entry& e, applied_result& out) {
     return;
   }
   if (level() < rights_level) scratch.clear_who();
+  if (planted(rights_bug::judged_before_repeat) && !scratch.who().name().empty() &&
+      rights_of(scratch.who()).somewhere() == pb::ROLE_NONE &&
+      sessions.look_up(scratch.client(), scratch.seq(), 0, 0).what != session_table::verdict::fresh)
+    return dispatch(scratch, out);
   execute_once(scratch.client(), scratch.seq(), hash_of_name(scratch.who()), e, out,
                [&](pb::Answer&) { dispatch(scratch, out); });
 }
@@ -177,8 +182,10 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   const auto* rule = rule_of_command(static_cast<std::uint32_t>(c.op_case()));
   if (rule == nullptr || rule->level > level())
     return refuse(*out.answer, errc::internal, "the entry's command is not known to this version");
+  if (!planted(rights_bug::rights_of_last_asker) || who.name().empty() ||
+      who.name() != c.who().name())
+    of_asker = rights_of(c.who());
   who = c.who();
-  of_asker = rights_of(who);
   judge j{who, of_asker};
   rule->needs(*this, c, j);
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);

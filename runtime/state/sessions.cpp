@@ -10,6 +10,7 @@
 #include "messages/byte_limits.hpp"
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
+#include "runtime/base/planted_rights.hpp"
 
 namespace blixard::state {
 namespace {
@@ -62,7 +63,8 @@ std::uint64_t fingerprint(std::string_view command) {
   };
   for_each_field(command, [&](int field, std::string_view bytes) {
     if (field == pb::Command::kClientFieldNumber || field == pb::Command::kSeqFieldNumber ||
-        field == pb::Command::kTimeMsFieldNumber || field == pb::Command::kWhoFieldNumber)
+        field == pb::Command::kTimeMsFieldNumber ||
+        (field == pb::Command::kWhoFieldNumber && !planted(rights_bug::who_in_fingerprint)))
       return;
     if (field != pb::Command::kVmCreateFieldNumber) return add(field, bytes);
     for_each_field(inside(bytes), [&](int part, std::string_view value) {
@@ -105,7 +107,8 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
   }
   if (const auto* r = results_.find(result_order::probe{client, seq})) {
     const auto agree = [](std::uint64_t a, std::uint64_t b) { return a == 0 || b == 0 || a == b; };
-    const bool same = agree(command, r->command) && agree(who, r->who);
+    const bool same = agree(command, r->command) &&
+                      (agree(who, r->who) || planted(rights_bug::repeat_by_any_name));
     return {same ? verdict::repeated : verdict::another, r->answer, r->words, s->floor};
   }
   if (seq <= s->floor) return {verdict::forgotten, nullptr, nullptr, s->floor};
@@ -290,7 +293,7 @@ void session_copy::write(record_writer& out) const {
     r.set_answer(*s.answer);
     r.set_last_index(s.index);
     r.set_command(s.command);
-    r.set_who(s.who);
+    if (!planted(rights_bug::asker_not_in_snapshot)) r.set_who(s.who);
     if (s.words) r.set_words(*s.words);
     return out.add(record);
   });

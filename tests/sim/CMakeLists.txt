@@ -6,7 +6,7 @@ if(BLIXARD_TOGETHER)
     "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
     "foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
-    "nemesis.cpp world.cpp")
+    "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
 endif()
 add_library(blixard_sim STATIC ${sim_sources})
 target_link_libraries(blixard_sim PUBLIC
@@ -52,6 +52,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
   set(founding_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
     recovers_committed_only end_unheard)
+  set(rights_bugs revoked_token_counts empty_row_is_anybody rights_of_last_asker
+    judged_before_repeat who_in_fingerprint repeat_by_any_name asker_not_in_snapshot word_used_twice
+    word_never_ends claim_gives_new_id id_given_again own_commands_unsigned)
   # Each must be found in 6,000 seeds (README.md has how many it took): the rarest takes some 2,000,
   # and each change of what nodes tell each other deals the faults anew. NAME:OPS: other than 200.
   foreach(bug
@@ -70,7 +73,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all
-      ${founding_bugs})
+      ${founding_bugs} ${rights_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
     set(ops 200)
@@ -84,6 +87,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault all_copies=0.01)  # nor are all of them put back from copies
     elseif(name IN_LIST founding_bugs)
       set(more --fault recover=0.01 --fault restore=0.01)  # nor is a majority lost for good
+    elseif(name IN_LIST rights_bugs)
+      set(more --fault rights=0.9)  # nor do most clusters have rights
     elseif(name STREQUAL vote_by_one_side)
       set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
     elseif(name STREQUAL absent_know_all)

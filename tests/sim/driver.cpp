@@ -66,6 +66,7 @@ link_lanes& driver::lane(node_id to, bool bulk) {
 void driver::tick() {
   if (++ticks_ % 10 == 0) state_->tick();
   member_->tick();
+  keys_.leader_is(core().lead(), now_ns());
   create_vms();
   own_vms();
   do_duties();
@@ -79,13 +80,14 @@ void driver::receive(const wire& w) {
   const auto& body = w.frame->body();
   switch (w.frame->header().kind) {
     case frame_kind::raft:
-      member_->receive({w.from, {w.frame}});
+      member_->receive(ignores(w.from) ? consensus::raft_frames{w.from, {}}
+                                       : consensus::raft_frames{w.from, {w.frame}});
       break;
     case frame_kind::lease_grant:
       granted(w.from, body);
       break;
     case frame_kind::command:
-      propose_own(body);
+      propose_as_it_is(body);
       break;
     case frame_kind::lease: {
       std::uint64_t words[2];
@@ -184,7 +186,7 @@ void driver::probe_read() {
   flush();
 }
 
-void driver::propose_own(const slice& command) {
+void driver::propose_as_it_is(const slice& command) {
   if (!is_leader()) return;
   consensus::proposals all;
   all.list.push_back({{}, frame::make({.kind = frame_kind::command}, command)});

@@ -22,6 +22,7 @@
 #include "runtime/consensus/own_lease.hpp"
 #include "runtime/consensus/replica.hpp"
 #include "runtime/routing/lanes.hpp"
+#include "runtime/routing/peer_keys.hpp"
 #include "tests/sim/site.hpp"
 
 namespace blixard::sim {
@@ -111,7 +112,13 @@ class driver final : private consensus::surroundings,
   void post(node_id to, bool bulk, frame_ptr f);
   void answer(const consensus::origin& to, reply_kind kind,
               std::shared_ptr<const pb::Answer> answer = nullptr, bool is_known = false);
-  void propose_own(const slice& command);
+  void propose_own(const slice& command) { propose_as_it_is(signed_by_this_node(command)); }
+  void propose_as_it_is(const slice& command);
+
+  // rights.cpp
+  [[nodiscard]] slice signed_by_this_node(const slice& command) const;
+  void note_removals();
+  [[nodiscard]] bool ignores(node_id peer) const;
 
   // driver_disk.cpp
   void recover();
@@ -196,6 +203,7 @@ class driver final : private consensus::surroundings,
   std::unique_ptr<consensus::member> member_;
   std::map<std::uint64_t, log_index> needed_;  // by a read round, what anybody had committed
   raft::decoded_message sent_;                 // scratch
+  routing::peer_keys keys_{600 * ms};          // two election timeouts
   bool gone_ = false;
   std::uint64_t ticks_ = 0;
 

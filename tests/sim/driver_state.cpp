@@ -93,7 +93,9 @@ void driver::finish_load() {
 }
 
 void driver::entry_applied(const entry& e) {
-  if (!where_.witness) checks_.applied(where_.id, e.index, machine().digest());
+  if (where_.witness) return;
+  world_.applied(where_, e, *state_->result().answer, machine());
+  checks_.applied(where_.id, e.index, machine().digest());
 }
 
 void driver::answer(const consensus::origin& to, const entry&, pb::Answer& result) {
@@ -104,6 +106,7 @@ void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::ele
   member_->leaseholders(holders);
   voters.wanted = common_.voters;
   member_->electorate_is(std::move(voters));
+  note_removals();
   world_.peers_are(where_, machine());
   world_.level_is(where_, machine().inventory()->level);
 }
@@ -254,7 +257,8 @@ void driver::send_own(const slice& command) {
     propose_own(command);
   else if (core().lead())
     post(core().lead(), false,
-         frame::make({.kind = frame_kind::command, .cls = priority::normal}, command));
+         frame::make({.kind = frame_kind::command, .cls = priority::normal},
+                     signed_by_this_node(command)));
 }
 
 void driver::ask_for_longer_lease() {

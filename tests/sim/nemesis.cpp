@@ -167,6 +167,7 @@ void world::strike(fault f) {
     case fault::chunk_stop:
     case fault::witnesses:
     case fault::returned_to:
+    case fault::rights:
       return;  // where messages, disks, clocks, elections and changes are
   }
 }

@@ -59,11 +59,12 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"all_moved", 0},
                                                {"update", 0},
                                                {"failover", 0},
-                                               {"returned_to", 0}}};
+                                               {"returned_to", 0},
+                                               {"rights", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
-    "none",        "retry_without_session", "empty_disk_votes", "removed_id_is_new",
-    "end_unheard", "absent_know_all",
+    "none",        "retry_without_session", "empty_disk_votes",      "removed_id_is_new",
+    "end_unheard", "absent_know_all",       "own_commands_unsigned",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{
@@ -142,6 +143,21 @@ constexpr std::array<std::string_view, founding_bug_count> founding_bugs{
     "restart_loses_tail",
 };
 
+constexpr std::array<std::string_view, rights_bug_count> rights_bugs{
+    "none",
+    "revoked_token_counts",
+    "empty_row_is_anybody",
+    "rights_of_last_asker",
+    "judged_before_repeat",
+    "who_in_fingerprint",
+    "repeat_by_any_name",
+    "asker_not_in_snapshot",
+    "word_used_twice",
+    "word_never_ends",
+    "claim_gives_new_id",
+    "id_given_again",
+};
+
 }  // namespace
 
 std::string_view to_string(fault f) noexcept { return dials[static_cast<std::size_t>(f)].name; }
@@ -151,6 +167,7 @@ std::vector<std::string_view> plantable() {
   if (!bugs_can_be_planted) return all;
   all.insert(all.end(), bugs.begin() + 1, bugs.end());
   all.insert(all.end(), founding_bugs.begin() + 1, founding_bugs.end());
+  all.insert(all.end(), rights_bugs.begin() + 1, rights_bugs.end());
   return all;
 }
 
@@ -158,12 +175,15 @@ bool plant_by_name(options& o, std::string_view name) {
   const auto driver = std::ranges::find(mutants, name);
   const auto core = std::ranges::find(bugs, name);
   const auto founding = std::ranges::find(founding_bugs, name);
+  const auto rights = std::ranges::find(rights_bugs, name);
   if (driver != mutants.end())
     o.driver_bug = static_cast<mutant>(driver - mutants.begin());
   else if (core != bugs.end() && bugs_can_be_planted)
     o.core_bug = static_cast<bug>(core - bugs.begin());
   else if (founding != founding_bugs.end() && bugs_can_be_planted)
     o.founding = static_cast<founding_bug>(founding - founding_bugs.begin());
+  else if (rights != rights_bugs.end() && bugs_can_be_planted)
+    o.rights = static_cast<rights_bug>(rights - rights_bugs.begin());
   else
     return false;
   return true;
@@ -173,6 +193,7 @@ std::string_view planted_in(const options& o) noexcept {
   if (o.driver_bug != mutant::none) return mutants[static_cast<std::size_t>(o.driver_bug)];
   if (o.core_bug != bug::none) return bugs[static_cast<std::size_t>(o.core_bug)];
   if (o.founding != founding_bug::none) return founding_bugs[static_cast<std::size_t>(o.founding)];
+  if (o.rights != rights_bug::none) return rights_bugs[static_cast<std::size_t>(o.rights)];
   return {};
 }
 
@@ -205,6 +226,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 9) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
+  }
+  if (o.seed % 16 == 6) {
+    const auto at = static_cast<std::size_t>(fault::rights);
+    out[at] = o.fixed[at].value_or(700'000);
   }
   if (o.seed % 16 == 7) {
     const auto at = static_cast<std::size_t>(fault::returned_to);

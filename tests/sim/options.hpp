@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "runtime/base/planted_founding.hpp"
+#include "runtime/base/planted_rights.hpp"
 #include "tests/sim/dice.hpp"
 
 namespace blixard::sim {
@@ -68,13 +69,13 @@ enum class fault : std::uint8_t {
   failover,     // leases become longer (`cluster set --failover-after`), or as short as before
   returned_to,  // a node with a frozen VM registers, and that VM's new host shuts down (chance
                 // each)
+  rights,       // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
 };
-inline constexpr std::size_t fault_count = 48;
+inline constexpr std::size_t fault_count = 49;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to
-/// join. Those in the code that nodes and simulation share are in runtime/base/planted.hpp and
-/// planted_founding.hpp.
+/// join. Those in the code that nodes and simulation share are in runtime/base/planted*.hpp.
 enum class mutant : std::uint8_t {
   none,
   retry_without_session,  // commands lose their operation id
@@ -82,8 +83,9 @@ enum class mutant : std::uint8_t {
   removed_id_is_new,      // an id that was removed and comes back with an empty disk votes at once
   end_unheard,            // a member of a cluster that was recovered elsewhere goes on when told so
   absent_know_all,        // the level rises whatever the programs of members know that are away
+  own_commands_unsigned,  // what a node does by itself is done by anybody
 };
-inline constexpr std::size_t mutant_count = 6;
+inline constexpr std::size_t mutant_count = 7;
 /// The names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 
@@ -95,6 +97,7 @@ struct options {
   mutant driver_bug = mutant::none;
   bug core_bug = bug::none;
   founding_bug founding = founding_bug::none;
+  rights_bug rights = rights_bug::none;
   std::array<std::optional<ppm>, fault_count> fixed{};  // dials that the caller sets
 };
 

@@ -156,6 +156,8 @@ struct wire {
 
 /// Not one of the clients: a node that asks to be admitted.
 inline constexpr std::uint32_t admission_client = UINT32_MAX;
+/// Nor are the officials.
+inline constexpr std::uint32_t official_client = UINT32_MAX - 1;
 
 struct client_request {
   std::uint32_t client = 0;
@@ -197,6 +199,7 @@ struct settings {
   std::uint32_t voters = 5;      // at most
   bool ranks = false;            // of elections, by id
   bool adaptive_window = false;  // the core is shown the time
+  bool rights = false;           // rights.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };
@@ -214,6 +217,9 @@ class host {
   virtual void transmit(node_id from, node_id to, bool bulk) = 0;
   virtual void reply(client_reply r) = 0;
   [[nodiscard]] virtual bool is_up(node_id id) const = 0;
+  /// A site with data has applied that entry.
+  virtual void applied(const site& where, const entry& e, const pb::Answer& answer,
+                       const state::machine& after) = 0;
   /// The nodes in a site's state have changed, maybe their addresses.
   virtual void peers_are(const site& where, const state::machine& machine) = 0;
   /// The cluster follows the rules of that level, as a site's state says.

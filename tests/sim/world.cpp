@@ -25,6 +25,7 @@ world::world(const options& o) : options_(o), dice_(o.seed), dials_(draw_dials(o
     later(dice_.below(500 * ms), [this, c] { run_client(c); });
   later(20 * ms, [this] { nemesis(); });
   if (addresses_change_) look_for_moved();
+  if (settings_.rights) begin_with_rights();
 }
 
 // ---------------------------------------------------------------- the start
@@ -60,6 +61,7 @@ void world::settle_parameters() {
     c.promise_slack_ticks = 2;
   }
   addresses_change_ = dial(fault::moved) != 0 || dial(fault::all_moved) != 0;
+  settings_.rights = dial(fault::rights) != 0;
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;
@@ -336,6 +338,7 @@ void world::reply(client_reply r) {
   if (!healing_ && dice_.chance(dial(fault::loss))) return;
   later(50 * us + dice_.below(300 * us), [this, r = std::move(r)] {
     if (r.client == admission_client) return admission_answered(r);
+    if (r.client == official_client) return official_answered(r);
     trace("reply", r.leader, r.client, r.attempt * 4 + static_cast<std::uint64_t>(r.kind));
     if (!clients_->on_reply(r, now_)) return;
     const auto think = 5 * ms + dice_.below(10 * ms);
@@ -456,6 +459,7 @@ outcome world::run() {
 outcome simulate(const options& o) {
   plant(o.core_bug);
   plant(o.founding);
+  plant(o.rights);
   set_check_handler([](const std::string& what) { throw failure("CHECK", what); });
   try {
     return std::make_unique<world>(o)->run();

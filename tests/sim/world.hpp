@@ -65,6 +65,8 @@ class world final : public host {
   void transmit(node_id from, node_id to, bool bulk) override;
   void reply(client_reply r) override;
   [[nodiscard]] bool is_up(node_id id) const override;
+  void applied(const site& where, const entry& e, const pb::Answer& answer,
+               const state::machine& after) override;
   void peers_are(const site& where, const state::machine& machine) override;
   void level_is(const site& where, std::uint32_t level) override;
   [[nodiscard]] node_id who_is_at(const net::address& where) const override;
@@ -286,6 +288,12 @@ class world final : public host {
   [[nodiscard]] bool are_programs_old() const;
   void update_all();
 
+  // rights.cpp
+  struct rights_work;
+  void begin_with_rights();
+  void run_officials();
+  void official_answered(const client_reply& r) const;
+
   // comeback.cpp
   void begin_comeback();
   void go_on_with_comeback();
@@ -314,6 +322,7 @@ class world final : public host {
   vm_data vm_data_;
   roster<member> members_;
   std::unique_ptr<clients> clients_;
+  std::shared_ptr<rights_work> rights_;      // null: in this seed there are none
   std::vector<std::uint64_t> client_wakes_;  // by client: the timer that counts
 
   std::vector<event> events_;  // the next one last
