@@ -14,10 +14,13 @@ entry make_entry(std::uint64_t index) {
   return {.term = term{1}, .index = log_index{index}, .data = slice::copy_of("command")};
 }
 
-struct wal_node : surroundings {
+/// Outlives the actor, which `surroundings` ends.
+struct under_the_wal {
   storage::sim_disk disk;
   int fatal_code = 0;
+};
 
+struct wal_node : under_the_wal, surroundings {
   explicit wal_node(std::size_t segment_bytes = 1 << 20, std::uint64_t reserve_bytes = 0) {
     to.raft = system.spawn<raft_stub>(seen);
     auto opened = storage::store::open(disk, "data",
