@@ -51,6 +51,9 @@ visitor::kind by_certificate(const door_facts& facts, visitor& v) {
     v.who.set_name(holder.name);
     return visitor::kind::named;
   }
+  // Until somebody says who may do what, only the certificates of removed nodes count for nothing.
+  const bool was_none = row_of(facts, holder.node) == nullptr && !is_member(facts, holder.node);
+  if (was_none && !facts.are_rights_in_force()) return visitor::kind::named;
   v.who.set_node(holder.node.value());
   v.who.set_outside(!is_member(facts, holder.node) ||
                     !has_noted_key(facts, holder.node, v.shown->key));

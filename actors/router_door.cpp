@@ -279,7 +279,7 @@ void router::watch_door() {
     door_.conf = raft->conf;
     ++door_version_;
   }
-  if (door_.has_tls && !facts_.witness) {
+  if (!facts_.witness) {
     const auto applied = facts_.flags->state().applied;
     if (applied >= owed_ || !leader_) {
       owed_ = log_index{facts_.committed_elsewhere.load(std::memory_order_relaxed)};
