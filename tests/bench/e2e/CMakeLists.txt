@@ -50,6 +50,11 @@ if(NOT BLIXARD_SANITIZE)
     --floor $<TARGET_FILE:put_floor> --smoke)
   set_tests_properties(bench_disks_smoke PROPERTIES LABELS bench TIMEOUT 600)
 endif()
+if(NOT BLIXARD_SANITIZE)
+  add_test(NAME bench_rights_smoke COMMAND ${Python3_EXECUTABLE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/rights.py --bin $<TARGET_FILE:blixard> --smoke)
+  set_tests_properties(bench_rights_smoke PROPERTIES LABELS bench TIMEOUT 600)
+endif()
 add_test(NAME bench_network_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/network.py --bin $<TARGET_FILE:blixard> --smoke)
 set_tests_properties(bench_network_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)

@@ -213,6 +213,12 @@ def beside_lists_rows(report: Report) -> Iterator[Report]:
                "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
+def rights_rows(report: Report) -> Iterator[Report]:
+    for what, ours, without, ratio, target in report["figures"]:
+        yield {"part": "rights", "figure": what, "unit": "instructions", "ours": ours, "ordinary": without,
+               "ratio": ratio, "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
+
+
 def images_rows(report: Report) -> Iterator[Report]:
     fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
     yield {"part": "images", "figure": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
@@ -262,7 +268,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
-                       ("large_snapshot", (large_snapshot_rows,))):
+                       ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
             rows.append({"part": name.replace("_", " "), "figure": f"not run: tests/bench/e2e/{name}.py", "unit": "",
