@@ -16,39 +16,11 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
+from certificates import Certificates  # noqa: E402
 from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, main, run  # noqa: E402
 
 USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # of a node
 NOT_AUTHORISED = 4  # of a client
-
-
-class Certificates:
-    """An authority in a folder of its own, made by scripts/certs."""
-
-    def __init__(self, folder, *ids):
-        self.folder = folder
-        self.make(*ids)
-
-    def make(self, *ids, days=None):
-        env = {**os.environ, **({"BLIXARD_CERT_DAYS": str(days)} if days is not None else {})}
-        subprocess.run(
-            [ROOT / "scripts/certs", self.folder, *(str(i) for i in ids)],
-            check=True,
-            capture_output=True,
-            env=env,
-        )
-
-    def files(self, name):
-        """ca, certificate and key of `node-1`, `client`, ..."""
-        return [self.folder / "ca.pem", self.folder / f"{name}.pem", self.folder / f"{name}.key"]
-
-    def flags(self, name):
-        names = ("--tls-ca", "--tls-cert", "--tls-key")
-        return [str(w) for pair in zip(names, self.files(name)) for w in pair]
-
-    def env(self, name):
-        names = ("BLIXARD_TLS_CA", "BLIXARD_TLS_CERT", "BLIXARD_TLS_KEY")
-        return {n: str(f) for n, f in zip(names, self.files(name))}
 
 
 def tls_failures(node, reason):

@@ -5,13 +5,16 @@ Their states have to stay equal, in the order of updates that a person would cho
 program leading. Once all members are new, the cluster's level rises, and the released program is
 not let in any more.
 """
+import json
 import os
 import pathlib
+import subprocess
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Cluster, Exited, Node, eventually, main  # noqa: E402
+from certificates import Certificates  # noqa: E402
+from harness import BIN, Case, Cluster, Exited, Node, environment, eventually, main, run  # noqa: E402
 from session import Session  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -140,6 +143,40 @@ class MixedVersions(Case):
     def level(self, cluster):
         status = cluster.node(1).ok("cluster", "status")
         return status["level"], status.get("behind", [])
+
+    def test_rights_begin_when_all_members_know_them(self):
+        certs = Certificates(self.folder / "certs", 1, 2, 3)
+        cluster = Cluster(self.folder, ["--backend", "process"])
+        cluster.client_env = certs.env("client")
+        self.clusters.append(cluster)
+        for number, program in enumerate((RELEASED, TODAY, TODAY), 1):
+            cluster.program = program
+            cluster.add(*certs.flags(f"node-{number}"))
+        cluster.wait_ready().wait_voters()
+
+        def create(node, seq):
+            line = json.dumps({"id": 1, "cmd": f"vm create v{seq} --stopped", "client": "c", "seq": seq})
+            out = run("ctl", "--connect", node.address, "--jsonl", stdin=line + "\n", env=cluster.client_env)[1]
+            self.assertEqual(json.loads(out)["op"], "ok", out)
+
+        for leader in (1, 2):
+            self.lead(cluster, leader)
+            for node in cluster:
+                create(node, leader)
+            self.assertEqual(cluster.node(2).ctl("access", "revoke", "*")[1]["error"]["code"], "unsupported")
+            self.same_state(cluster)
+        self.update(cluster, 1, TODAY)
+        eventually("the newer rules hold", lambda: self.level(cluster)[0] >= 2)
+        for node in cluster:
+            create(node, 2)
+            create(node, 3)
+        cluster.ok("access", "grant", "admin", "viewer", "--tenant", "*")
+        self.assertEqual(cluster.ctl("vm", "delete", "v3")[1]["error"]["code"], "permission_denied")
+        self.same_state(cluster)
+        code = subprocess.run([RELEASED, "ctl", "--connect", cluster.node(1).address, "vm", "delete", "v3"],
+                              env=environment(**cluster.client_env), stdin=subprocess.DEVNULL, capture_output=True,
+                              check=False).returncode
+        self.assertEqual(code, 4, "a released client is judged like any other")
 
     def test_states_stay_equal_until_all_are_new_and_then_the_old_program_is_refused(self):
         cluster = self.start(RELEASED, TODAY, RELEASED)
