@@ -159,19 +159,15 @@ void cache::plan(const plan_command& command) {
   auto spec = c->vm_create().spec();
   state::fill_defaults(spec);
   // It is refused when it is applied, with the reason; a plan for it may take any time.
-  if (!state::validate(spec, inventory_->level)) {
-    proposals out;
-    out.list.push_back({command.from, command.frame});
-    send(to_.raft, std::move(out));
-    return;
-  }
-  decide(inventory_, spec, consensus::as_kept(),
-         creation{command.from, command.frame, std::move(c)});
+  creation wanted{command.from, command.frame, std::move(c)};
+  if (!state::validate(spec, inventory_->level)) return go_on(wanted, nullptr);
+  decide(inventory_, spec, consensus::as_kept(), std::move(wanted));
 }
 
+/// Ids are drawn here in any case: with that of another tenant's disk a client would have its file.
 void cache::go_on(const creation& r, const found_ptr& found) {
   auto& create = *r.command->mutable_vm_create();
-  *create.mutable_decision() = consensus::kept(found->decision());
+  if (found) *create.mutable_decision() = consensus::kept(found->decision());
   create.set_uuid(drawn_uuid());
   create.set_disk_id(drawn_uuid());
   proposals out;

@@ -335,9 +335,11 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
   return true;
 }
 
-/// Drawn, or made of the entry: there is one of that index.
+/// Drawn, or made of the entry: there is one of that index. An id is all that a node knows a file
+/// by, so it is not for those to say who may not have every file.
 std::string image_commands::disk_id(const pb::SnapshotRestore& request, int place) const {
-  if (place < request.disk_ids_size() && request.disk_ids(place).size() == uuid_bytes &&
+  if (tables.of_asker.changes(everywhere) && place < request.disk_ids_size() &&
+      request.disk_ids(place).size() == uuid_bytes &&
       !vms_and_nodes.owner_of(request.disk_ids(place)))
     return request.disk_ids(place);
   return made_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(place));
