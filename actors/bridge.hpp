@@ -51,7 +51,7 @@ class bridge final : public net::transport_handler {
     if (c.node && c.outgoing)
       spdlog::log(ours ? spdlog::level::debug : level_of(c), "{} the connection to node {}{}: {}",
                   ours ? "closed" : "lost", c.node.value(), name_of(c.chan), net::to_string(why));
-    if (c.chan == net::channel::main) post(to_.router, connection_closed{c.id, c.node});
+    if (!c.node || c.chan == net::channel::main) post(to_.router, connection_closed{c.id, c.node});
   }
   void on_refused(node_id peer, const error& e) override {
     if (e.code == errc::conflict && on_end_)

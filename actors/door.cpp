@@ -182,7 +182,7 @@ std::optional<error> why_not(const door_facts& facts, const visitor& v, const fr
                                                  : "an admin can: token create NAME");
 }
 
-frame_ptr signed_by(const pb::Who& who, const frame& request) {
+frame_ptr signed_by(const pb::Who& who, std::int64_t now_ms, const frame& request) {
   const auto kind = request.header().kind;
   std::string bytes{request.body().text()};
   if (kind == frame_kind::query || kind == frame_kind::local) {
@@ -191,6 +191,7 @@ frame_ptr signed_by(const pb::Who& who, const frame& request) {
     q.AppendToString(&bytes);
   } else {
     pb::Command c;
+    c.set_time_ms(now_ms);
     *c.mutable_who() = who;
     c.AppendToString(&bytes);
   }

@@ -68,8 +68,9 @@ void identify(const door_facts& facts, std::int64_t now_ms, visitor& v);
 [[nodiscard]] std::optional<error> why_not(const door_facts& facts, const visitor& v,
                                            const frame& request, state::subject about);
 
-/// The command or query with `who` behind it.
-[[nodiscard]] frame_ptr signed_by(const pb::Who& who, const frame& request);
+/// The command or query with `who` behind it. A command also gets this node's time in place of the
+/// client's: when tokens end must not be up to who makes them.
+[[nodiscard]] frame_ptr signed_by(const pb::Who& who, std::int64_t now_ms, const frame& request);
 
 /// Commands that the state refuses are in the log all the same. After one, its connection has one
 /// command a second let through, for ten seconds; after many, so have all connections of its name.

@@ -153,7 +153,7 @@ void router::let_in(guest& g, arrival a, subject about) {
   if (!is_about_keys(about) || g.in_all < least || lags_) {
     if (const auto why = why_not_now(g, *a.frame, about)) return turn_away(a, *why);
     if (g.is_told && kind != frame_kind::admin && !is_about_keys(about))
-      a.frame = signed_by(g.who, *a.frame);
+      a.frame = signed_by(g.who, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
   }
@@ -217,7 +217,7 @@ frame_ptr router::signed_by_this_node(frame_ptr f) {
   pb::Who itself;
   itself.set_node(facts_.self.value());
   itself.set_via(facts_.self.value());
-  return signed_by(itself, *f);
+  return signed_by(itself, unix_time_ms(), *f);
 }
 
 // ---------------------------------------------------------------- waiting

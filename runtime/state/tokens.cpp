@@ -1,7 +1,7 @@
 // Tokens: secrets that stand for a name, and invitations, which let one host in (hosts.cpp).
 //
 // The client draws the secret, and the log has its hash alone. Whether a token has ended is the
-// door's to say, by its clock. Rows that have ended go when the next one is made.
+// door's to say, by its clock. Rows that have ended go when the next one of their name is made.
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -58,14 +58,19 @@ void may_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/, judge& j
   j.takes_somewhere(pb::ROLE_VIEWER, "`token revoke`");  // whom he does not see he cannot name
 }
 
-void forget_ended(token_table& table, std::int64_t now_ms) {
+/// Those of other names go only for room: the proposer's clock may be a year ahead.
+bool is_to_go(const at_work& w, const pb::Token& token, const std::string& for_name) {
+  const auto kept_ms = token.name().empty() ? invitation_kept_ms : token_kept_ms;
+  return w.time_ms - token.ends_ms() > kept_ms &&
+         (token.name() == for_name || tokens(w.tables).items().size() >= tokens_max);
+}
+
+void forget_ended(const at_work& w, const std::string& for_name) {
   std::vector<std::string> ended;
-  table.items().for_each([&](const token_table::item& i) {
-    const auto& token = *i.message;
-    if (now_ms - token.ends_ms() > (token.name().empty() ? invitation_kept_ms : token_kept_ms))
-      ended.push_back(token.id());
+  tokens(w.tables).items().for_each([&](const token_table::item& i) {
+    if (is_to_go(w, *i.message, for_name)) ended.push_back(i.message->id());
   });
-  for (const auto& id : ended) table.erase(id);
+  for (const auto& id : ended) std::get<token_table>(w.tables.all).erase(id);
 }
 
 bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
@@ -88,7 +93,7 @@ bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& an
   std::size_t all = 0;
   std::size_t its = 0;
   tokens(w.tables).items().for_each([&](const token_table::item& i) {
-    if (i.message->ends_ms() < w.time_ms - token_kept_ms) return;
+    if (is_to_go(w, *i.message, wanted.name())) return;
     ++all;
     if (i.message->name() == wanted.name()) ++its;
   });
@@ -124,7 +129,7 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   if (own != nullptr && own->name() == wanted.name() &&
       w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN)
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
-  forget_ended(table, w.time_ms);
+  forget_ended(w, wanted.name());
   *answer.mutable_tokens()->add_items() = without_hash(token);
   table.put(std::move(token));
 }

@@ -146,6 +146,12 @@ TEST_F(door, says_who_commands_and_leaves_a_put_as_it_came) {
   EXPECT_FALSE(proposed()[1].has_who());
 }
 
+TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
+  ASSERT_TRUE(commands(client("alice"), "time_ms: 9000000000000 " + new_token));
+  EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
+  EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
+}
+
 TEST_F(door, lets_no_client_say_who_it_is) {
   EXPECT_FALSE(commands(client("alice"), stop + " who { node: 1 }"));
   EXPECT_EQ(asks(client("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);

@@ -420,6 +420,13 @@ TEST_F(locked, tokens_of_a_name_have_a_bound_and_those_that_ended_long_ago_go) {
   EXPECT_EQ(f.sm.for_doors().tokens.size(), 1U);
 }
 
+TEST_F(locked, a_node_whose_clock_is_a_year_ahead_takes_no_tokens_of_other_names) {
+  done(token_for("admin-all", 1));
+  f.clock_ms += std::int64_t{365} * 24 * 3'600'000;
+  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 2)), errc::ok);
+  EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
+}
+
 TEST_F(unlocked, names_and_their_roles_have_bounds) {
   for (int i = 0; i < 256; ++i) grant("many", "VIEWER", "t" + std::to_string(i));
   EXPECT_EQ(may("root", "access_set { name: 'many' tenant: 'more' role: ROLE_VIEWER }"),
