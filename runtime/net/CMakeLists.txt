@@ -9,6 +9,9 @@ blixard_library(net SOURCES ${sources}
 blixard_library(peers SOURCES address.cpp handshake.cpp
   LINK blixard_tls blixard_base blixard_messages blixard_proto)
 # Streams of bytes, with TLS or without, and the certificates: also for clients.
-blixard_library(tls SOURCES byte_stream.cpp tls_credentials.cpp tls_identity.cpp tls_stream.cpp word.cpp
-  TOGETHER "byte_stream.cpp tls_credentials.cpp tls_identity.cpp tls_stream.cpp word.cpp"
+blixard_library(tls
+  SOURCES authority.cpp byte_stream.cpp tls_credentials.cpp tls_folder.cpp tls_identity.cpp tls_stream.cpp word.cpp
+  TOGETHER
+    "byte_stream.cpp tls_credentials.cpp tls_identity.cpp tls_stream.cpp word.cpp"
+    "authority.cpp tls_folder.cpp"
   LINK blixard_base blixard_messages OpenSSL::SSL)
