@@ -18,6 +18,7 @@ blixard_library(base
     published.cpp
     service_manager.cpp
     settings.cpp
+    settings_file.cpp
     sha256.cpp
     settings_page.cpp
     steady_page.cpp
