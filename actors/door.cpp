@@ -49,6 +49,9 @@ visitor::kind by_certificate(const door_facts& facts, visitor& v) {
   const auto& holder = *v.shown->holder;
   if (holder.as == net::certified::role::client) {
     v.who.set_name(holder.name);
+    // The first authority comes with the row that leaves strangers nothing.
+    if (facts.signs_itself && !facts.witness && !facts.are_rights_in_force())
+      return visitor::kind::unknown;
     return visitor::kind::named;
   }
   // Until somebody says who may do what, only the certificates of removed nodes count for nothing.
@@ -171,6 +174,9 @@ std::optional<error> why_not(const door_facts& facts, const visitor& v, const fr
     case visitor::kind::unknown:
       break;
   }
+  if (v.shown && v.shown->token.empty() && v.shown->holder)
+    return make_error(errc::unavailable, "this node does not know yet who may do what",
+                      "try again");
   if (facts.witness)
     return make_error(errc::unavailable,
                       "node " + to_string(facts.self) + " is a witness, which knows no words",

@@ -32,7 +32,8 @@ struct door_facts {
   node_id self;
   bool witness = false;  // it knows no rights, and members serve its clients only where none hold
   bool has_tls = false;
-  std::string own_key;                              // as net::proof's
+  bool signs_itself = false;  // the cluster has an authority of its own, or is about to
+  std::string own_key;        // as net::proof's
   std::shared_ptr<const state::rights_view> known;  // null: nothing yet
   conf_state conf;
 

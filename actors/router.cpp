@@ -57,6 +57,7 @@ router::router(caf::actor_config& config, host* where, const links& to, shared_f
   door_.witness = facts.witness;
   door_.has_tls = facts.tls != nullptr;
   if (facts.tls) door_.own_key = facts.tls->key();
+  door_.signs_itself = facts.tls && facts.tls->files().of_cluster;
   set_exception_handler(must_not_throw("router"));
   std::random_device dice;
   key_question_ = last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};

@@ -11,6 +11,8 @@ int run_repl(const strings& args);
 int run_login(const strings& args);
 int run_logout(const strings& args);
 int run_bench(const strings& args);
+int run_init(const strings& args);
+int run_join(const strings& args);
 int run_recover(const strings& args);
 int run_restore(const strings& args);
 /// `blixard guest`, `blixard certs`: a script that lies beside the program. Returns on errors only.

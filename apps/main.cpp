@@ -31,6 +31,8 @@ constexpr const char* usage =
     "  ctl        the same, or many commands from a script\n"
     "  repl       open a shell on a running node\n"
     "  login      keep a word that says who you are; logout forgets it\n"
+    "  init       make this host the first node of a cluster\n"
+    "  join       add this host to a cluster, with an invitation\n"
     "  node       run a node\n"
     "  recover    a majority is lost for good: make a cluster from the host that is left\n"
     "  restore    make a cluster from a backup (cluster backup)\n"
@@ -109,8 +111,9 @@ int run_cluster_command(strings args) {
   return run_ctl(args);
 }
 
-const strings programs{"node",    "repl",  "ctl",   "hotpaths", "bench", "wal",   "recover",
-                       "restore", "guest", "certs", "version",  "login", "logout"};
+const strings programs{"init",     "join",  "node",    "repl",    "ctl",
+                       "hotpaths", "bench", "wal",     "recover", "restore",
+                       "guest",    "certs", "version", "login",   "logout"};
 
 int run(const strings& args);
 
@@ -148,6 +151,8 @@ int run(const strings& args) {
   const auto& name = args[0];
   if (is_cluster_command(args)) return run_cluster_command(args);
   if (name == "node") return start_node(rest);
+  if (name == "init") return run_init(rest);
+  if (name == "join") return run_join(rest);
   if (name == "repl") return run_repl(rest);
   if (name == "ctl") return run_ctl(rest);
   if (name == "login") return run_login(rest);

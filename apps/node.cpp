@@ -27,6 +27,7 @@
 #include "actors/bridge.hpp"
 #include "actors/cache.hpp"
 #include "actors/hosted.hpp"
+#include "actors/hosts.hpp"
 #include "actors/images.hpp"
 #include "actors/node_state.hpp"
 #include "actors/planner.hpp"
@@ -45,6 +46,7 @@
 #include "apps/node_ready.hpp"
 #include "apps/node_self.hpp"
 #include "apps/node_stop.hpp"
+#include "apps/node_tls.hpp"
 #include "apps/succession.hpp"
 #include "apps/version.hpp"
 #include "apps/whereabouts.hpp"
@@ -222,18 +224,10 @@ class node {
 };
 
 start_result<void> node::load_certificates() {
-  if (!config_.tls.configured()) return {};
-  auto loaded =
-      net::tls_credentials::load(config_.tls, config_.id, [](bool ok, const std::string& line) {
-        spdlog::log(ok ? spdlog::level::info : spdlog::level::err, "{}", line);
-      });
-  if (!loaded) {
-    const auto& e = loaded.error();
-    return tl::unexpected(start_error{static_cast<int>(exit_code::tls),
-                                      e.hint.empty() ? e.message : e.message + ": " + e.hint});
-  }
+  auto loaded = load_certificate(config_);
+  if (!loaded) return tl::unexpected(loaded.error());
   tls_ = std::move(*loaded);
-  spdlog::info("mutual TLS as {}", net::to_string(tls_->identity()));
+  if (!tls_) return {};
   facts_.certificate_ends = tls_->not_after();
   facts_.tls = tls_;
   return {};
@@ -458,6 +452,9 @@ void node::spawn() {
       [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
   links_.vm = sys.spawn<actors::vm_manager>(links_, facts_, *supervisor_, std::move(*lease_));
   links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, facts_, *images_);
+  links_.hosts = config_.tls.of_cluster
+                     ? sys.spawn<actors::host_keeper, caf::detached>(links_, facts_)
+                     : sys.spawn<actors::host_keeper>(links_, facts_);
   links_.state = actors::spawn_hosted<actors::node_state>(
       sys, *state_host_, links_, facts_, std::move(disk_.machine), std::move(self), loop_.get(),
       [io = io_.get()](const actors::asker& who) {
@@ -491,6 +488,7 @@ void node::start_timers() {
     caf::anon_send(links_.state, actors::tick_atom::value);
     caf::anon_send(links_.vm, actors::tick_atom::value);
     caf::anon_send(links_.images, actors::tick_atom::value);
+    if (config_.tls.of_cluster) caf::anon_send(links_.hosts, actors::tick_atom::value);
   });
 }
 
@@ -578,6 +576,7 @@ void node::stop() {
   end(repl_);
   end(links_.vm);
   end(links_.images);
+  end(links_.hosts);
   end(links_.cache);
   end(links_.planner);
   end(links_.state);
@@ -643,6 +642,8 @@ int node::run() {
     caf::anon_send(links_.state, actors::tick_atom::value);
     caf::anon_send(links_.vm, actors::tick_atom::value);
   });
+  wait_for_authority(facts_, signals_,
+                     [this] { caf::anon_send(links_.hosts, actors::tick_atom::value); });
   announce();
   const auto code = wait_for_stop();
   tell_service_manager("STOPPING=1");

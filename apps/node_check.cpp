@@ -10,6 +10,7 @@
 #include <set>
 #include <sstream>
 
+#include "apps/node_tls.hpp"
 #include "runtime/base/published.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/net/address.hpp"
@@ -174,22 +175,17 @@ start_result<cluster_id> check_data(const node_config& config) {
 }  // namespace
 
 start_result<void> check_start(const node_config& config) {
-  tls_ptr tls;
-  if (config.tls.configured()) {
-    auto loaded = net::tls_credentials::load(config.tls, config.id);
-    if (!loaded)
-      return refused(exit_code::tls, loaded.error().hint.empty()
-                                         ? loaded.error().message
-                                         : loaded.error().message + ": " + loaded.error().hint);
-    tls = std::move(*loaded);
-  }
+  const bool signs = signs_certificate(config);  // then it has none yet to ask others with
+  const auto tls = signs ? tls_ptr{} : read_certificate(config);
+  if (!tls) return tl::unexpected(tls.error());
   const auto cluster = check_data(config);
   if (!cluster) return tl::unexpected(cluster.error());
   for (const auto check : {check_ports, check_advertised, check_dialled})
     if (auto ok = check(config); !ok) return ok;
+  if (signs) return {};
   if (*cluster && !config.join.empty())
-    if (auto ok = check_join(config, tls, *cluster); !ok) return ok;
-  return check_certificate(config, tls);
+    if (auto ok = check_join(config, *tls, *cluster); !ok) return ok;
+  return check_certificate(config, *tls);
 }
 
 }  // namespace blixard::apps

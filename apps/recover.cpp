@@ -28,6 +28,7 @@
 #include "runtime/client/client.hpp"
 #include "runtime/consensus/founding.hpp"
 #include "runtime/guard/lease.hpp"
+#include "runtime/net/tls_folder.hpp"
 #include "runtime/repl/text_table.hpp"
 
 namespace blixard::apps {
@@ -293,8 +294,11 @@ std::string objection(const remains& r) {
 }
 
 int run(const recover_flags& flags) {
-  const auto tls = client_tls(flags.tls);
+  auto tls = client_tls(flags.tls);
   if (!tls) return complain(ctl_exit::usage, tls.error().message, tls.error().hint);
+  if (!*tls)  // the others are asked as its node would ask them
+    tls = net::tls_credentials::load(net::tls_folder{flags.data_dir}.files(), std::nullopt)
+              .value_or(nullptr);
   storage::posix_file_system fs;
   const auto& dir = flags.data_dir;
   auto found = look(fs, dir);

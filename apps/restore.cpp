@@ -19,6 +19,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/base/unix_time.hpp"
 #include "runtime/consensus/founding.hpp"
+#include "runtime/net/tls_folder.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -92,7 +93,7 @@ std::string found_in(const std::string& dir) {
 /// Of a restore that failed: the next one wants an empty directory again.
 void clear(const std::string& dir) {
   std::error_code ignored;
-  for (const char* made : {"node.json", "meta", "snap", "wal", "LOCK"})
+  for (const char* made : {"node.json", "meta", "snap", "wal", "tls", "LOCK"})
     std::filesystem::remove_all(dir + "/" + made, ignored);
 }
 
@@ -109,6 +110,14 @@ storage::result<cluster_id> restore(storage::file_system& fs, const restore_flag
   return id;
 }
 
+/// The backup has no authority, but the keys of the nodes that one has signed for.
+bool had_own_authority(const state::machine& machine) {
+  bool had = false;
+  machine.inventory()->nodes.for_each(
+      [&](const state::node_usage& n) { had = had || !n.facts->key().empty(); });
+  return had;
+}
+
 int run(const restore_flags& flags) {
   const auto& dir = flags.data_dir;
   if (const auto there = found_in(dir); !there.empty())
@@ -119,8 +128,14 @@ int run(const restore_flags& flags) {
   if (!from) return complain(ctl_exit::failed, from.error().message);
   const auto former = from->cluster;
   const auto size = from->machine.size();
+  const bool signs = had_own_authority(from->machine);
   const auto id = restore(fs, flags, std::move(*from));
   if (!id) return complain(ctl_exit::failed, id.error().message);
+  if (signs)
+    if (const auto made = net::tls_folder{dir}.found(node_id{flags.id}); !made) {
+      clear(dir);
+      return complain(ctl_exit::failed, made.error().message);
+    }
   std::printf(
       "%zu keys and %zu VMs of cluster %s are in %s, as cluster %s. Start it:\n"
       "  blixard node --id %llu --data-dir %s\n"
@@ -129,6 +144,11 @@ int run(const restore_flags& flags) {
       size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
       hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),
       start_of_vms(flags.others_are_off).c_str());
+  if (signs)
+    std::printf(
+        "The cluster has a new authority: hosts need new invitations, and people new tokens.\n"
+        "`sudo blixard init --data-dir %s` starts it as the service, on this host's address.\n",
+        dir.c_str());
   return 0;
 }
 

@@ -51,7 +51,8 @@ std::string commands_page() {
       title("BLIXARD", "1") +
       ".SH NAME\nblixard \\- virtual machines on a group of hosts\n"
       ".SH SYNOPSIS\n.B blixard\nNOUN VERB [ARG...] [\\-\\-connect HOST:PORT]\n.br\n"
-      ".B blixard\nnode | repl | ctl | login | logout | recover | restore | guest | certs ...\n"
+      ".B blixard\ninit | join | node | repl | ctl | login | logout | recover | restore | guest | "
+      "certs ...\n"
       ".SH DESCRIPTION\nSends commands to the nodes of a cluster, by default to the one on "
       "this host (127.0.0.1:7001, or BLIXARD_CONNECT).\n.B blixard repl\nopens a "
       "shell for the same commands.\n.B blixard COMMAND \\-\\-help\nexplains "

@@ -71,10 +71,12 @@ tl::expected<client::options, error> by_files_of_this_host() {
   }
   const auto& config = node->config;
   const auto own = config.data_dir + "/tls/";
-  const auto files =
-      config.tls.cert.empty()
-          ? tls_files{.ca = own + "ca.pem", .cert = own + "node.pem", .key = own + "node.key"}
-          : config.tls;
+  // Not the former authorities: a stolen disk may have one of their keys.
+  const auto newest = own + "newest-ca.pem";
+  const auto ca = ::access(newest.c_str(), F_OK) == 0 ? newest : own + "ca.pem";
+  const auto files = config.tls.cert.empty() || config.tls.of_cluster
+                         ? tls_files{.ca = ca, .cert = own + "node.pem", .key = own + "node.key"}
+                         : config.tls;
   if (!may_read(files.key)) return out;
   auto tls = net::tls_credentials::load(files, std::nullopt);
   if (!tls) return tl::unexpected(tls.error());

@@ -256,7 +256,27 @@ tl::expected<void, config_error> apply_given(const given_map& all, const std::st
   return {};
 }
 
+/// The users' own certificate wins. Without one, their authority speaks for clients only.
+void take_own_tls(const config_sources& sources, node_config& config) {
+  auto& tls = config.tls;
+  if (!tls.cert.empty() || !tls.key.empty() || !has_own_tls(config.data_dir, sources)) return;
+  const auto folder = config.data_dir + "/tls/";
+  tls = {.ca = folder + "ca.pem",
+         .cert = folder + "node.pem",
+         .key = folder + "node.key",
+         .of_cluster = true,
+         .clients_ca = tls.ca};
+}
+
 }  // namespace
+
+bool has_own_tls(const std::string& data_dir, const config_sources& sources) {
+  const auto is_there = [&](const char* name) {
+    return sources.read_file(data_dir + "/tls/" + name).value_or("").starts_with("-----BEGIN ");
+  };
+  return sources.read_file && !data_dir.empty() &&
+         (is_there("authority.pem") || is_there("newest-ca.pem"));
+}
 
 config_sources system_sources() {
   config_sources out;
@@ -303,6 +323,7 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
   if (const auto at = sources.variables.find(service_folder);
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
+  take_own_tls(sources, out.config);
   if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
   // Prometheus usually asks from another host, so this is for the operator to decide.
   if (!is_loopback(out.config.metrics))

@@ -195,7 +195,7 @@ constexpr std::array settings{
             }},
     setting{"repl", "", toggle, "open a shell on this terminal",
             [](cfg& c, str v) { return store_bool(c.repl, v); }},
-    setting{"tls-ca", "FILE", single, "TLS: certificate of the authority of all nodes and clients",
+    setting{"tls-ca", "FILE", single, "TLS: your own authority; alone: one for clients only",
             [](cfg& c, str v) { return store_text(c.tls.ca, v); }},
     setting{"tls-cert", "FILE", single, "TLS: certificate of this node, for URI:blixard://node/ID",
             [](cfg& c, str v) { return store_text(c.tls.cert, v); }},
@@ -282,8 +282,8 @@ tl::expected<void, config_error> check_network(const node_config& c) {
   if (!c.tls.configured() && !is_loopback(c.bind))
     return stop(exit_code::configuration,
                 "bind: " + to_string(c.bind) + " is not a loopback address and there is no TLS",
-                "an open port without mutual TLS is refused: give tls-ca, tls-cert and tls-key "
-                "(`blixard certs` makes some to try), or bind to 127.0.0.1 or [::1]");
+                "an open port without mutual TLS is refused: `blixard init` and `blixard join` set "
+                "it up. Or give tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
   if ((c.bind.host == "0.0.0.0" || c.bind.host == "::") && !c.advertise)
     return stop(
         exit_code::configuration,

@@ -39,6 +39,10 @@ struct setting {
 /// "data_dir".
 [[nodiscard]] std::string key_of(const setting& s);
 
+/// Whether that data directory has certificates of a cluster's own (runtime/net/tls_folder.hpp), or
+/// what is left of them.
+[[nodiscard]] bool has_own_tls(const std::string& data_dir, const config_sources& sources);
+
 /// Limits and relations between settings; called when all are applied.
 [[nodiscard]] tl::expected<void, config_error> check_config(const node_config& c);
 

@@ -143,10 +143,8 @@ class Node:
         self.client_env = {}  # of the commands that ask it
         self.program = BIN
 
-    def start(self, *more):
-        """Starts the process and waits for its ready line. Raises Exited."""
-        log = open(self.log_path, "ab")
-        command = [
+    def command(self, *more):
+        return [
             self.program,
             "node",
             "--id",
@@ -162,6 +160,11 @@ class Node:
             *self.flags,
             *more,
         ]
+
+    def start(self, *more):
+        """Starts the process and waits for its ready line. Raises Exited."""
+        log = open(self.log_path, "ab")
+        command = self.command(*more)
         log.write(("$ " + shlex.join(command) + "\n").encode())
         log.flush()
         self.process = subprocess.Popen(

@@ -90,14 +90,16 @@ class Service(unittest.TestCase):
             self.assertLess(time.monotonic(), end, f"process {former} goes on")
             time.sleep(0.2)
 
-    def test_2_two_lines_of_settings_and_the_first_vm_create_works(self):
+    def test_2_init_and_the_first_vm_create_works(self):
         for compiler in ("cc", "c++", "clang", "cmake"):
             self.assertNotEqual(self.machine.run("which", compiler, check=False).returncode, 0)
-        self.assertIn("bootstrap = true", self.install())
+        self.assertIn("sudo blixard init", self.install())
         self.assertEqual(self.run_there("systemctl", "is-enabled", "blixard"), "enabled")
         self.assertEqual(self.run_there("systemd-analyze", "verify", "--man=no", "blixard.service"), "")
-        (self.root / SETTINGS).write_text("id = 1\nbootstrap = true\n")
-        self.run_there("systemctl", "start", "blixard")
+        self.assertIn("no default route", self.run_there("blixard", "init", check=False))
+        self.assertRegex(self.run_there("blixard", "init", "--address", "127.0.0.1"),
+                         r"node 1 of cluster \w{16} runs on 127.0.0.1:7001\n.*sudo blixard join blx1")
+        self.assertEqual(self.run_there("stat", "-c", "%U %a", "/var/lib/blixard/tls/node.key"), "blixard 600")
         self.assertIn("scheduled on node 1", self.run_there("blixard", "vm", "create", "web"))
         self.run_there("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
 

@@ -51,6 +51,22 @@ TEST(config, defaults_are_those_of_the_documentation) {
   EXPECT_EQ(c->election_max_ms, 300u);
 }
 
+TEST(config, the_certificates_in_the_data_directory_are_used_where_no_others_are_named) {
+  auto from = sources({});
+  from.read_file = [](const std::string& path) -> tl::expected<std::string, error> {
+    return path == "d/tls/newest-ca.pem" ? "-----BEGIN CERTIFICATE-----" : "";
+  };
+  const auto own = parse(with_required({"--bind", "10.0.0.1:7001", "--tls-ca", "ours.pem"}), from);
+  ASSERT_TRUE(own) << own.error().message;
+  EXPECT_TRUE(own->tls.of_cluster);
+  EXPECT_EQ(own->tls.ca + " " + own->tls.cert + " " + own->tls.key + " " + own->tls.clients_ca,
+            "d/tls/ca.pem d/tls/node.pem d/tls/node.key ours.pem");
+  const auto named =
+      parse(with_required({"--tls-ca", "a", "--tls-cert", "b", "--tls-key", "c"}), from);
+  EXPECT_FALSE(named->tls.of_cluster);
+  EXPECT_EQ(named->tls.ca, "a");
+}
+
 TEST(config, every_flag_arrives) {
   const auto c = parse(with_required({"--bind",
                                       "127.0.0.1:0",
