@@ -17,6 +17,7 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -310,6 +311,29 @@ class OneNodePerMachine(Case):
         node, again = self.start(later, address)
         self.assertEqual((again["event"], again["id"]), ("ready", 2))
         self.assertGreaterEqual(again["last_index"], ready["last_index"])
+
+    def test_the_first_screen_makes_a_cluster(self):
+        def typed(host, words, *more):
+            own = {**ENVIRONMENT, "BLIXARD_CONFIG": str(self.folder / f"{host}.toml"),
+                   "XDG_CONFIG_HOME": str(self.folder)}
+            done = subprocess.run([BIN, *words[2:], *more], text=True, capture_output=True, timeout=SECONDS, env=own)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            return done.stdout
+
+        def set_up(host, words):
+            with socket.create_server(("127.0.0.1", 0)) as free:
+                address = f"127.0.0.1:{free.getsockname()[1]}"
+            said = typed(host, words, "--address", address, "--data-dir", str(self.folder / host),
+                         "--config", str(self.folder / f"{host}.toml"))
+            line = shlex.split(re.search(r"(?m)^  (blixard node .*)$", said)[1])
+            self.assertEqual(self.start([*line, "--id", host], None, bind=())[1]["event"], "ready")
+            return said
+
+        init, join, invite, create = shell_lines("sudo", "blixard")
+        word = re.compile(r"sudo blixard join (blx1\w+)")
+        set_up("2", [*join[:-1], word.search(set_up("1", init))[1]])
+        self.assertRegex(typed("2", invite), word)
+        self.assertIn("scheduled", typed("1", create, "--backend", "process", "--command", "true"))
 
     def test_the_file_says_what_flags_would(self):
         [text] = blocks("toml")
