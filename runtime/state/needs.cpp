@@ -143,8 +143,7 @@ void on_network(const tables& t, const std::string& name, std::string_view tenan
   j.refuse(make_error(errc::permission_denied,
                       "there is no network " + quote(shown) + " that is open to tenant " +
                           quote(tenant) + ", and any other takes an admin of all tenants",
-                      "an admin of '*' can: network set " + bounded(shown, 63) + " --tenant " +
-                          bounded(tenant, 63)));
+                      "an admin of '*' can open one to the tenant: see `help network set`"));
 }
 
 void vm_is_seen(std::string_view tenant, const std::string& name, judge& j) {
