@@ -1,5 +1,7 @@
 // `image add NAME FILE`: a file of this side goes to a node and becomes an image there; or one that
 // is there already, or on a web server.
+#include <algorithm>
+
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/image.hpp"
@@ -42,6 +44,8 @@ class image_add final : public procedure {
         return take_level(result_of(r));
       case work::name:
         return take_name(result_of(r));
+      case work::rights:
+        return take_rights(result_of(r));
       case work::upload:
         if (auto next = file_->on_reply(r)) return std::move(*next);
         return file_->end().ok() ? begin_job(file_->node()) : finish_with(file_->end());
@@ -61,7 +65,7 @@ class image_add final : public procedure {
   }
 
  private:
-  enum class work : std::uint8_t { level, name, upload, job };
+  enum class work : std::uint8_t { level, name, rights, upload, job };
 
   /// An older member would make it everybody's.
   task::step take_level(command_result got) {
@@ -86,6 +90,22 @@ class image_add final : public procedure {
                      "choose another name, or `image delete " + inv_.args[0] + "` first")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     if (!file_) return begin_job({});
+    doing_ = work::rights;
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    pb::Query q;
+    q.mutable_whoami();
+    return send_one(build::make_request(frame_kind::query, q, c));
+  }
+
+  /// Who may not add it hears the node's refusal before the upload. Released nodes know no rights.
+  task::step take_rights(const command_result& got) {
+    const auto is_enough = [&](const pb::Access::Grant& has) {
+      return has.role() >= pb::ROLE_OPERATOR &&
+             (has.tenant() == "*" || has.tenant() == wanted_.tenant());
+    };
+    if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
+      return begin_job({});
     doing_ = work::upload;
     return file_->start({});
   }

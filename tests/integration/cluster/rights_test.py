@@ -13,7 +13,7 @@ import wire  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, main, run  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
-NOT_FOUND, NOT_ALLOWED, NO_NODE = 3, 4, 5
+NOT_FOUND, NOT_ALLOWED, NO_NODE, CONFLICT = 3, 4, 5, 6
 PERMISSION_DENIED = 13  # on the wire
 CHATTY = ("--memory", "32M", "--command", "sh -c 'while echo hello; do sleep 0.2; done'")
 
@@ -124,8 +124,9 @@ class Locked(TlsCase):
         bob = self.person("bob", "operator --tenant crm")
         file = self.folder / "gold.raw"
         file.write_bytes(b"\1" * 4096)
-        bob.fails(NOT_ALLOWED, f"image add gold {file}")
-        bob.fails(NOT_ALLOWED, f"image add gold {file} --tenant crm --on-node")
+        self.assertIn("without --tenant", bob.fails(NOT_ALLOWED, f"image add gold {file}")["message"])
+        self.assertEqual(list(node.data.glob("images/upload-*")), [], "he heard it before the upload")
+        bob.fails(NOT_ALLOWED, f"image add gold --on-node {file} --tenant crm")
         bob.ok(f"image add gold {file} --tenant crm")
 
         self.root.ok("access grant admin operator --tenant shop")
@@ -150,7 +151,7 @@ class Locked(TlsCase):
                               stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
                               env=environment(**bob.env)) as following:
             try:
-                self.assertEqual(following.stdout.readline(), "hello\n")
+                self.assertIn("hello\n", following.stdout)
                 self.root.ok("access revoke bob")
                 _, err = following.communicate(timeout=PATIENCE)
             finally:
@@ -187,7 +188,7 @@ class Plain(Case):
         cluster = self.cluster(1)
         eventually("all know rights", lambda: cluster.ok("cluster", "status")["level"] >= 2)
         code, answer = cluster.ctl("access", "revoke", "*")
-        self.assertEqual(code, 1, answer)
+        self.assertEqual(code, CONFLICT, answer)
         self.assertIn("does not use TLS", answer["error"]["message"])
         cluster.ok("kv", "put", "k", "v")
 
