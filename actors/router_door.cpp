@@ -41,7 +41,8 @@ bool is_about_keys(subject about) {
 bool router::is_from_member(const arrival& a) {
   if (!is_request(a.frame->header().kind)) return true;
   const bool is_known = io_ == nullptr || io_->is_member(a.peer);
-  if (!is_known || removed_.contains(a.peer)) {
+  const auto* noted = keys_.find(a.peer);  // newer than the state while a log is replayed
+  if (!is_known || removed_.contains(a.peer) || (noted != nullptr && noted->removed)) {
     invalid_count_.add();
     refuse(origin_of(a), make_error(errc::unavailable,
                                     "node " + to_string(a.peer) + " is not a member of the cluster",
