@@ -92,6 +92,16 @@ tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::N
   return std::move(*fd);
 }
 
+/// A claim of its id would cut it off at once, and the others may have no majority without it.
+bool runs_as_member(const shared_facts& facts, const state::rights_view& known, node_id id) {
+  const auto* row = known.nodes->find(id);
+  const auto links = facts.links.load();
+  if (row == nullptr || row->facts->removed() || !links) return false;
+  return id == facts.self || std::ranges::any_of(links->links, [id](const auto& l) {
+           return l.node == id && l.connected && !l.silent;
+         });
+}
+
 }  // namespace
 
 host_keeper::host_keeper(caf::actor_config& config, const links& to, const shared_facts& facts)
@@ -161,6 +171,9 @@ std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Qu
   if (auto why = state::why_not_claimed(*known, claim, unix_time_ms())) return why;
   const auto& invitation = *known->tokens.find(std::string_view{claim.token()})->message;
   const bool is_repeated = !invitation.key().empty();
+  if (const node_id id{invitation.host()}; !is_repeated && runs_as_member(facts_, *known, id))
+    return make_error(errc::conflict, "node " + to_string(id) + " is a member and is running",
+                      "stop it first, or: cluster remove " + to_string(id));
   if (is_repeated || wanted.only_checks()) {
     admit(from, node_id{is_repeated ? invitation.host() : 0}, wanted.public_key());
     return std::nullopt;

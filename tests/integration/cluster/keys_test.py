@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
 """Which peers count (runtime/net/README.md): removed hosts, certificates that somebody has signed
 himself, and members whose keys have changed while a node was away."""
+import contextlib
 import pathlib
 import shutil
 import ssl
+import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
-from harness import PATIENCE, Case, eventually, main  # noqa: E402
-from tls_test import Certificates  # noqa: E402
+from harness import PATIENCE, Case, Cluster, Exited, eventually, main  # noqa: E402
+from join_test import WORD, Host  # noqa: E402
+from tls_test import Certificates, tls_failures  # noqa: E402
 
 REMOVED = 13  # a node's exit code
+CONFLICT = 6  # a client's
 REMOVED_NOTICE = 11  # a kind of frame
 HIGH_TERM = 1_000_000
 
@@ -21,7 +25,7 @@ def status_of(node):
     return node.ok("cluster", "status", "--stale")
 
 
-def claim_to_lead(target, cluster_id, number, files):
+def claim_to_lead(target, cluster_id, number, files, channel=wire.MAIN):
     """A connection that has said: node `number` leads, in a high term."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False  # certificates of nodes name their ids
@@ -31,7 +35,7 @@ def claim_to_lead(target, cluster_id, number, files):
         wire.field(n, value) for n, value in ((1, 6), (2, number), (3, target.number), (4, HIGH_TERM))
     )
     said = wire.frame(wire.RAFT, heartbeat, cls=wire.CRITICAL, target=target.number)
-    greeting = wire.hello(wire.PEER, wire.MAIN, int(cluster_id, 16), number)
+    greeting = wire.hello(wire.PEER, channel, int(cluster_id, 16), number)
     return wire.Wire(target, greeting + said, tls=tls)
 
 
@@ -75,6 +79,103 @@ class OwnCertificates(KeysCase):
         away.start()
         self.assertIs(cluster.leader(), gone)
         self.assertEqual(len(set(cluster.digests())), 1)
+
+
+class OwnAuthority(KeysCase):
+    """Nodes 1 to 4 have data, 5 is a witness."""
+
+    def setUp(self):
+        super().setUp()
+        self.all = Cluster(self.folder, [])
+        self.clusters.append(self.all)
+        self.all.nodes = [Host(self.folder, n) for n in range(1, 6)]
+        first = self.all[0]
+        word = WORD.search(first.does("init"))[1]
+        first.start()
+        self.all[1].joins(word)
+        self.all[2].joins(first.invite())
+        self.all[3].joins(first.invite())
+        self.all[4].joins(first.invite(), "--witness")
+        self.cluster_id = status_of(first)["cluster_id"]
+        eventually(
+            "all vote",
+            lambda: [n["role"] in ("leader", "follower", "witness") for n in status_of(first)["nodes"]] == [True] * 5,
+        )
+
+    def signed_by(self, host, number):
+        """Files for node `number` with a new key, made with the authority's key on that host."""
+        authority, own = host.data / "tls/authority.pem", self.folder / f"forged-{number}.pem"
+        key = own.with_suffix(".key")
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc",
+             "-keyout", key, "-out", own, "-CA", authority, "-CAkey", authority, "-subj", "/CN=forged",
+             "-addext", f"subjectAltName=URI:blixard://node/{number}",
+             "-addext", "basicConstraints=critical,CA:FALSE", "-addext", "extendedKeyUsage=serverAuth,clientAuth"],
+            check=True, capture_output=True,
+        )
+        return [self.all[0].data / "tls/ca.pem", own, key]
+
+    def copy_of_files(self, host):
+        folder = shutil.copytree(host.data / "tls", self.folder / f"stolen-{host.number}")
+        return [folder / name for name in ("ca.pem", "node.pem", "node.key")]
+
+    def assert_refused(self, target, number, files):
+        for channel in (wire.MAIN, wire.BULK, wire.DISK):
+            with claim_to_lead(target, self.cluster_id, number, files, channel) as w:
+                says = w.greeting[2].get(9, b"").decode()
+            self.assertEqual(says, f"node {target.number} does not know node {number} by this key")
+        self.assertLess(status_of(target)["term"], HIGH_TERM)
+
+    def test_only_noted_keys_count_and_who_was_away_learns_the_new_ones(self):
+        one, two, three, four, witness = self.all
+
+        with self.subTest("a stranger with the authority's key signs himself a member, or a new one"):
+            for number in (2, 9):
+                forged = self.signed_by(three, number)
+                for node in (one, four, witness):
+                    self.assert_refused(node, number, forged)
+            self.assertGreaterEqual(tls_failures(one, "wrong_identity"), 2)
+            self.assertIn("node 1 does not know node 2 by this key", one.log())
+
+        with self.subTest("node 4 gets a new disk while node 2 is off, then it leads"):
+            stolen = self.copy_of_files(four)
+            word = one.invite("--id", "4")
+            code, said = Host(self.folder, 6).tries("join", word)
+            self.assertEqual((code, "node 4 is a member and is running" in said), (CONFLICT, True), said)
+            two.kill()
+            four.kill()
+            shutil.rmtree(four.data)
+            four.config.unlink()
+            eventually("there is a leader", lambda: one.ctl("kv", "put", "k", "v")[0] == 0)
+            four.joins(word)
+            self.lead(self.all, four)
+            two.start()
+            self.assertIs(self.all.leader(), four)
+            self.assertRegex(two.log(), r"node \d has confirmed the key of node 4")
+            self.assertEqual(two.ok("kv", "get", "k")["value"], "v")
+            eventually("the witness knows it, too", lambda: "the key of node 4" in witness.log())
+            for node in (one, two, witness):
+                self.assert_refused(node, 4, stolen)
+
+        with self.subTest("node 3 is removed while it is away"):
+            three.kill()
+            four.ok("cluster", "remove", "3")
+            stolen = self.copy_of_files(three)
+            with contextlib.suppress(Exited):
+                three.start()
+            self.assertEqual(three.process.wait(PATIENCE), REMOVED)
+            for node in (one, witness):
+                self.assert_not_followed(node, self.cluster_id, 3, stolen)
+
+        with self.subTest("it signs itself node 4, and claims to lead those that have just started"):
+            forged = self.signed_by(three, 4)
+            for node in self.all.running():
+                node.kill()
+            for node in (two, witness):
+                node.start()
+                self.assert_refused(node, 4, forged)
+                self.assert_not_followed(node, self.cluster_id, 3, stolen)
+                node.kill()
 
 
 if __name__ == "__main__":
