@@ -180,6 +180,16 @@ TEST(keeper, a_copy_that_is_released_has_no_writer_until_it_is_given_back) {
   EXPECT_FALSE(asker{node}.failure());
 }
 
+TEST(keeper, the_connections_of_one_node_can_be_ended) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker writer{node};
+  node.copies().end_those_of(node_id{3});
+  EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::ok);
+  node.copies().end_those_of(node_id{1});
+  EXPECT_EQ(writer.listen().failure.code, errc::unavailable);
+}
+
 TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
   const folder data;
   far_node node{node_id{2}, data.path()};
