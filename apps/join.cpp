@@ -86,7 +86,7 @@ or_error<pb::Answer> ask_members(client::options whom, frame_kind kind, pb::Quer
     if (q.has_host_certificate()) q.mutable_host_certificate()->set_now_ms(unix_time_ms());
     auto got = ask_once(whom, kind, q);
     if (got || !may_pass(got.error().code) || steady::now() > until) return got;
-    std::ranges::rotate(whom.addresses, whom.addresses.begin() + 1);
+    std::rotate(whom.addresses.begin(), whom.addresses.begin() + 1, whom.addresses.end());
     std::this_thread::sleep_for(200ms);
   }
 }
