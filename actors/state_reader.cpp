@@ -25,6 +25,7 @@
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/vm_files.hpp"
+#include "runtime/vm/at_rest.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::actors {
@@ -73,6 +74,15 @@ void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
   };
   auto& traces = *vm.mutable_traces();
   traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
+}
+
+/// Whether that other node answers, and can copy the disks of a VM that it does not have.
+bool copies_without_vm(const shared_facts& facts, node_id node) {
+  constexpr std::uint32_t since_level = 2;
+  const auto view = facts.links.load();
+  return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
+           return l.node == node && l.connected && !l.silent && l.level >= since_level;
+         });
 }
 
 }  // namespace
@@ -528,23 +538,33 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }
 
-/// It is taken where its VM is. Of a VM that is on no node: where its disks are, or here.
+/// It is taken where its VM is. Of a VM that is on no node, or is stopped on one that does not
+/// answer: where its disks are, or here.
 void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
                             const frame_ptr& frame) {
   const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
   if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
-  const auto nodes =
-      vm->node() != 0 ? std::vector{vm->node()} : state::homes_of(*vm, machine_.inventory()->level);
-  if (nodes.empty() || std::ranges::find(nodes, facts_.self.value()) != nodes.end())
-    return post(to_.images, local_query{from, with_own_memory(frame)});
-  const auto there = std::ranges::find_if(
-      nodes, [&](std::uint64_t node) { return node == vm->node() || answers_us(node_id{node}); });
-  if (there != nodes.end()) return pass_on(from, *vm, frame, node_id{*there});
-  refuse(from, make_error(errc::unavailable,
-                          "the disks of VM '" + wanted.vm() + "' are on node " +
-                              state::names_of(*machine_.inventory())(nodes.front()) +
-                              ", which does not answer",
-                          "see `node list`"));
+  const auto take_on = [&](node_id node) {
+    if (node != facts_.self) return pass_on(from, *vm, frame, node);
+    post(to_.images, local_query{from, with_own_memory(frame)});
+  };
+  const node_id own{vm->node()};
+  if (own && (answers_us(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
+  const auto homes = state::homes_of(*vm, machine_.inventory()->level);
+  if (homes.empty()) return take_on(own ? own : facts_.self);
+  if (std::ranges::find(homes, facts_.self.value()) != homes.end()) return take_on(facts_.self);
+  const auto no = [&](std::uint64_t node, const char* why, const char* hint) {
+    refuse(from, make_error(errc::unavailable,
+                            "the disks of VM '" + wanted.vm() + "' are on node " +
+                                state::names_of(*machine_.inventory())(node) + ", which " + why,
+                            hint));
+  };
+  for (const auto home : homes)
+    if (copies_without_vm(facts_, node_id{home})) return take_on(node_id{home});
+  const auto older =
+      std::ranges::find_if(homes, [&](std::uint64_t home) { return answers_us(node_id{home}); });
+  if (older == homes.end()) return no(homes.front(), "does not answer", "see `node list`");
+  no(*older, "runs an older version", "upgrade that node, or start the VM first");
 }
 
 /// What is about files of images.

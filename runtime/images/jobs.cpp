@@ -14,6 +14,7 @@
 #include "runtime/base/system.hpp"
 #include "runtime/guard/files.hpp"
 #include "runtime/images/program.hpp"
+#include "runtime/vm/at_rest.hpp"
 #include "runtime/vm/firmware.hpp"
 
 namespace blixard::images {
@@ -304,12 +305,13 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
       .map([](const pb::Answer& a) { return a.vm(); });
 }
 
-/// By the supervisor that has the VM. Nothing keeps a VM that is on no node from starting
-/// meanwhile: its copies count only if it has not.
+/// By the supervisor that has the VM. Nothing keeps a VM that is on no node, or is stopped on
+/// another one, from starting meanwhile: its copies count only if it has not.
 tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::string& target) const {
   const auto before = find_vm(j);
   if (!before) return tl::unexpected(before.error());
-  if (before->node() != 0) return order_snapshot(j, target);
+  if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
+    return order_snapshot(j, target);
   auto facts = others_.copy_unplaced(
       *before, target, [&](std::uint64_t bytes) { return progress_of(j, "copying", bytes); });
   if (!facts) return facts;

@@ -400,6 +400,7 @@ checked stock::fill(const vm::disk_base& disk, const std::string& path,
   const auto copy_raw = [&]() -> checked {
     auto copied = copy(raw);
     if (copied || stopping_.load()) return copied;
+    if (!go_on() && has_room(store_.directory(), 0)) return copied;  // it was cancelled
     ::unlink(raw.c_str());  // there may be room for one of the two
     return unpack(path);
   };

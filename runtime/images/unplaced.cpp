@@ -1,5 +1,5 @@
-// The disks of a VM that is on no node, for a snapshot or a backup. No supervisor has the VM, so
-// each disk is copied from what a start would begin with:
+// The disks of a VM that is on no node, or is stopped on another one, for a snapshot or a backup.
+// No supervisor here has the VM, so each disk is copied from what a start would begin with:
 //
 //   it has been used    its file on this node, which has a good copy
 //   it has a base       the file of that image, which is fetched if it is not here
@@ -17,6 +17,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/images/stock.hpp"
+#include "runtime/vm/at_rest.hpp"
 
 namespace blixard::images {
 namespace {
@@ -29,13 +30,12 @@ tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& w
   return tl::unexpected(make_error(code, "VM '" + vm.spec().name() + "' " + what, std::move(hint)));
 }
 
+tl::unexpected<error> vm_error(const pb::Vm& vm, const error& e) {
+  return vm_error(e.code, vm, e.message, e.hint);
+}
+
 checked can_be_copied(const pb::Vm& vm, node_id here) {
-  if (vm.spec().disk_bytes() == 0)
-    return vm_error(errc::invalid_state, vm, "has no disk of its own");
-  if (!vm.spec().qemu().disk_image().empty())
-    return vm_error(errc::unsupported, vm,
-                    "boots from a --disk-image file, which a snapshot would not include",
-                    "snapshots work for a VM that was created with --image: see `help image add`");
+  if (const auto kind = vm::check_kind_of_disks(vm); !kind) return vm_error(vm, kind.error());
   if (vm.disks().empty())  // of the first release, which did not note where they are
     return vm_error(errc::invalid_state, vm,
                     "is on no node, and the place of its disk is not known",
@@ -59,6 +59,8 @@ tl::expected<vm::snapshot_facts, error> stock::copy_unplaced(const pb::Vm& vm,
                                                              const progress_of_disk& progress) {
   if (auto can = can_be_copied(vm, settings_.self); !can) return tl::unexpected(can.error());
   const auto files = vm::files_of(vm, cluster_);
+  if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
+    return vm_error(vm, stamps.error());
   auto disks = files.attached;
   disks.insert(disks.begin(), {.id = files.own_disk,
                                .bytes = vm.spec().disk_bytes(),
@@ -94,7 +96,7 @@ checked stock::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std:
                          const progress_fn& progress) {
   const order wanted{{disk}, nullptr, clock::now()};
   for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_look_again)) {
-    if (!progress(0)) return vm_error(errc::cancelled, vm, "has an image that was not fetched");
+    const bool goes_on = progress(0);
     const std::scoped_lock lock{mutex_};
     want(disk.hash, true);
     changed_.notify_all();
@@ -103,8 +105,11 @@ checked stock::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std:
     const bool is_stuck = known == known_.end() || known->second.places.empty() ||
                           (fetch != wanted_.end() && !fetch->second.why.empty());
     const bool comes = fetch == wanted_.end() || fetch->second.running;
-    if (is_stuck && !comes && clock::now() - wanted.since > base_patience)
-      return vm_error(errc::unavailable, vm, how_far(wanted), "see `image list`");
+    const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_patience;
+    if (goes_on && !gives_up) continue;
+    if (fetch != wanted_.end()) fetch->second.urgent = false;  // who else waits says so again
+    if (gives_up) return vm_error(errc::unavailable, vm, how_far(wanted), "see `image list`");
+    return vm_error(errc::cancelled, vm, "has an image that was not fetched");
   }
   return fill(disk, path, progress);
 }

@@ -8,6 +8,7 @@
 #include "runtime/base/system.hpp"
 #include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/qemu_names.hpp"
+#include "runtime/vm/at_rest.hpp"
 #include "runtime/vm/qemu.hpp"
 
 namespace blixard::vm {
@@ -16,12 +17,9 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
   const auto no = [&](errc code, const std::string& why, std::string hint = {}) {
     order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
   };
-  if (!vm_.wanted || vm_.wanted->spec().disk_bytes() == 0)
-    return no(errc::invalid_state, "has no disk of its own");
-  if (!vm_.wanted->spec().qemu().disk_image().empty())
-    return no(errc::unsupported,
-              "boots from a --disk-image file, which a snapshot would not include",
-              "snapshots work for a VM that was created with --image: see `help image add`");
+  const auto fail = [&](const error& e) { no(e.code, e.message, e.hint); };
+  if (!vm_.wanted) return no(errc::invalid_state, "has no disk of its own");
+  if (const auto kind = check_kind_of_disks(*vm_.wanted); !kind) return fail(kind.error());
   if (is_under_way())
     return no(errc::overloaded, "already has a snapshot in progress",
               "try again when that is done");
@@ -43,7 +41,10 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
               "try again in a moment");
   }
   auto locks = lock_disks(facts);
-  if (!locks) return no(locks.error().code, locks.error().message, locks.error().hint);
+  if (!locks) return fail(locks.error());
+  const auto stamps = check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
+                                   node_id{vm_.wanted->node()});
+  if (!stamps) return fail(stamps.error());
   facts.still = std::move(*locks);
   copied_still_ = facts.still;
   order.done(std::move(facts));

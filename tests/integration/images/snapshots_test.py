@@ -225,6 +225,28 @@ class Snapshots(Case):
         refused = self.refused(cluster, "snapshot", "create", "bare", "none")
         self.assertIn("has no disk of its own", refused["message"])
 
+    def test_a_stopped_vm_is_kept_from_a_copy_that_a_start_would_take(self):
+        cluster = self.start(3)
+        self.counts(cluster, "web", 3)
+        self.has_a_copy(cluster, "web")
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for=stopped")
+        own = cluster.node(cluster.ok("vm", "show", "web")["node"])
+        good = cluster.ok("snapshot", "create", "web", "good")["files"][0]["sha256"]
+
+        [file] = (self.folder / f"node{own.number}").glob("disks/*/data")
+        os.replace(shutil.copy(file, self.folder / "saved"), file)
+        refused = self.refused(cluster, "snapshot", "create", "web", "old")
+        self.assertIn("older than expected: was it restored from a backup?", refused["message"])
+
+        own.kill()
+        for node in (n for n in cluster if n is not own):  # one of them has no copy
+            taken = eventually(
+                "the other copy is taken",
+                lambda n=node: n.ctl("snapshot", "create", "web", f"by{n.number}")[1].get("result"),
+            )
+            self.assertEqual(taken["files"][0]["sha256"], good)
+
     def test_a_client_that_is_interrupted_leaves_nothing(self):
         cluster = self.large()
         node = cluster[0]

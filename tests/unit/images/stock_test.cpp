@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "messages/proto.hpp"
+#include "runtime/disks/stamp.hpp"
 #include "runtime/images/piece.hpp"
 #include "runtime/images/stock.hpp"
 
@@ -223,6 +224,40 @@ TEST_F(unplaced_vm, that_is_started_meanwhile_leaves_no_copy) {
 TEST_F(unplaced_vm, is_not_copied_from_an_old_copy) {
   vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
   expect_refusal(errc::invalid_state, "no good copy");
+}
+
+TEST_F(unplaced_vm, that_is_a_process_is_refused) {
+  vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);
+  expect_refusal(errc::invalid_state, "is a process");
+}
+
+/// Node 2 has a copy, too, and the cluster knows both to have the stamp 4.
+struct copied_vm : unplaced_vm {
+  using word = copies::stamp::word;
+  void stamp(std::uint64_t generation, word is) {
+    vm.mutable_disks(0)->add_copies()->set_node(2);
+    for (auto& copy : *vm.mutable_disks(0)->mutable_copies()) copy.set_stamp(4);
+    ASSERT_TRUE(disks::write_stamp(file().parent_path().string(), {generation, is, 0}));
+  }
+};
+
+TEST_F(copied_vm, is_not_copied_from_a_file_with_an_older_stamp) {
+  stamp(3, word::whole);
+  expect_refusal(errc::invalid_state, "is older than expected");
+}
+
+TEST_F(copied_vm, is_not_copied_from_a_mixture) {
+  stamp(4, word::mixture);
+  expect_refusal(errc::invalid_state, "only partly resynchronized");
+}
+
+TEST_F(copied_vm, that_is_stopped_on_another_node_is_copied_here) {
+  stamp(4, word::whole);
+  vm.set_node(2);
+  vm.set_desired(pb::DESIRED_STOPPED);
+  vm.set_phase(pb::PHASE_STOPPED);
+  const auto job = backed_up();
+  EXPECT_EQ(job.image().files_size(), 1) << job.message();
 }
 
 TEST_F(unplaced_vm, whose_used_disk_is_missing_is_not_taken_for_empty) {
