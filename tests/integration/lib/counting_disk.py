@@ -34,5 +34,5 @@ def counted(disk):
 
 
 def said(lines):
-    """All numbers on a console."""
-    return [int(n) for n in re.findall(r"^done (\d+)", "\n".join(lines), re.M)]
+    """All numbers on a console, but for one that is still being written."""
+    return [int(n) for n in re.findall(r"^done (\d{6})", "\n".join(lines), re.M)]
