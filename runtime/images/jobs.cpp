@@ -151,6 +151,15 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   j.wanted = wanted;
   j.who = who;
   j.shown.set_id(wanted.id());
+  // From here on no client can write to them: what is hashed is what is kept under that hash. One
+  // that is not there is missed later.
+  if (const auto& image = wanted.image(); image.upload() != 0) {
+    const auto own = sources_of(j);
+    for (std::size_t i = 0; i < own.size(); ++i) {
+      const auto upload = i == 0 ? image.upload() : image.more(static_cast<int>(i) - 1).upload();
+      (void)::rename(path_of_upload(upload).c_str(), own[i].path.c_str());
+    }
+  }
   j.thread = std::thread{[this, &j] { run(j); }};
   return show(wanted.id());
 }
@@ -223,6 +232,9 @@ progress_fn jobs::progress_of(job& j, const char* doing, std::uint64_t total) co
 
 std::vector<jobs::coming_file> jobs::sources_of(const job& j) const {
   const auto& what = j.wanted.image();
+  const auto of_job = [&](std::size_t place) {
+    return files_.temporary("job", id_text(j.wanted.id()) + "-" + std::to_string(place));
+  };
   std::vector<coming_file> out;
   if (what.upload() == 0) {
     out.push_back({files_.temporary("job", id_text(j.wanted.id())),
@@ -231,9 +243,9 @@ std::vector<jobs::coming_file> jobs::sources_of(const job& j) const {
                    {}});
     return out;
   }
-  out.push_back({path_of_upload(what.upload()), "FILE", what.hash(), {}});
+  out.push_back({of_job(0), "FILE", what.hash(), {}});
   for (const auto& more : what.more())
-    out.push_back({path_of_upload(more.upload()), "FILE:" + more.disk(), more.hash(), more.disk()});
+    out.push_back({of_job(out.size()), "FILE:" + more.disk(), more.hash(), more.disk()});
   return out;
 }
 

@@ -136,6 +136,20 @@ struct busy_node : one_node {
   }
 };
 
+TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_begun) {
+  pb::Query piece;
+  piece.mutable_upload()->set_id(9);
+  piece.mutable_upload()->set_data(std::string(4096, '\1'));
+  ASSERT_EQ(it->answer(piece).job().done_bytes(), 4096U);
+  pb::Query q;
+  q.mutable_job_start()->set_id(5);
+  q.mutable_job_start()->mutable_image()->set_name("web");
+  q.mutable_job_start()->mutable_image()->set_upload(9);
+  ASSERT_EQ(it->answer(q).error(), 0U);
+  piece.mutable_upload()->set_offset(4096);
+  EXPECT_EQ(it->answer(piece).job().done_bytes(), 0U);
+}
+
 TEST_F(busy_node, ends_what_nobody_asks_for_any_more) {
   ASSERT_EQ(add((folder / "disk.raw").string()).error(), 0U);
   std::this_thread::sleep_for(std::chrono::milliseconds{1500});
