@@ -7,6 +7,7 @@
 #include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/pieces.hpp"
 #include "runtime/state/rights_view.hpp"
 
 namespace blixard::actors {
@@ -139,12 +140,14 @@ void identify(const door_facts& facts, std::int64_t now_ms, visitor& v) {
     v.in_all = pb::ROLE_ADMIN;
     v.who.set_node(facts.self.value());
     v.is_told = knows_names && facts.are_rights_in_force();
+    v.signature = v.who.SerializeAsString();
     return;
   }
   v.is = v.shown->token.empty() ? by_certificate(facts, v) : by_token(facts, now_ms, v);
   const auto has = facts.known ? facts.known->of(v.who) : state::rights{};
   v.in_all = v.is == visitor::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
   v.is_told = knows_names && !facts.witness;
+  v.signature = v.who.SerializeAsString();
 }
 
 std::optional<error> why_not(const door_facts& facts, const visitor& v, const frame& request,
@@ -188,20 +191,20 @@ std::optional<error> why_not(const door_facts& facts, const visitor& v, const fr
                                                  : "an admin can: token create NAME");
 }
 
-frame_ptr signed_by(const pb::Who& who, std::int64_t now_ms, const frame& request) {
+frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame& request) {
   const auto kind = request.header().kind;
-  std::string bytes{request.body().text()};
-  if (kind == frame_kind::query || kind == frame_kind::local) {
-    pb::Query q;
-    *q.mutable_who() = who;
-    q.AppendToString(&bytes);
-  } else {
-    pb::Command c;
-    c.set_time_ms(now_ms);
-    *c.mutable_who() = who;
-    c.AppendToString(&bytes);
-  }
-  return frame::make(request.header(), slice::copy_of(bytes));
+  const bool reads = kind == frame_kind::query || kind == frame_kind::local;
+  const int field = reads ? int{pb::Query::kWhoFieldNumber} : int{pb::Command::kWhoFieldNumber};
+  const auto time = static_cast<std::uint64_t>(now_ms);
+  const auto body = request.body().text();
+  const auto size = body.size() + state::size_of_bytes(field, signature.size()) +
+                    (reads ? 0 : state::size_of_varint(pb::Command::kTimeMsFieldNumber, time));
+  auto memory = buffer::make(size);
+  auto* const begin = memory->data();
+  auto* to = std::copy(body.begin(), body.end(), reinterpret_cast<std::uint8_t*>(begin));
+  if (!reads) to = state::write_varint(pb::Command::kTimeMsFieldNumber, time, to);
+  state::write_bytes(field, signature, to);
+  return frame::make(request.header(), slice{std::move(memory), begin, size});
 }
 
 void slow_lane::refused(connection_id from, const std::string& name, std::uint64_t now_ns) {

@@ -12,6 +12,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 
 #include "messages/access.pb.h"
@@ -52,6 +53,7 @@ struct visitor {
   kind is = kind::unknown;
   pb::Role in_all = pb::ROLE_NONE;
   pb::Who who;
+  std::string signature;      // `who`, encoded
   bool is_told = false;       // the state hears `who`
   std::int64_t since_ms = 0;  // that this is so
   std::int64_t ends_ms = 0;   // of its token; 0: it has none
@@ -69,9 +71,10 @@ void identify(const door_facts& facts, std::int64_t now_ms, visitor& v);
 [[nodiscard]] std::optional<error> why_not(const door_facts& facts, const visitor& v,
                                            const frame& request, state::subject about);
 
-/// The command or query with `who` behind it. A command also gets this node's time in place of the
-/// client's: when tokens end must not be up to who makes them.
-[[nodiscard]] frame_ptr signed_by(const pb::Who& who, std::int64_t now_ms, const frame& request);
+/// The command or query with that pb::Who behind it. A command also gets this node's time in place
+/// of the client's: when tokens end must not be up to who makes them.
+[[nodiscard]] frame_ptr signed_by(std::string_view signature, std::int64_t now_ms,
+                                  const frame& request);
 
 /// Commands that the state refuses are in the log all the same. After one, its connection has one
 /// command a second let through, for ten seconds; after many, so have all connections of its name.

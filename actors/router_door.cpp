@@ -137,9 +137,12 @@ void router::enter_from_client(guest& g, arrival a) {
 
 bool router::has_to_wait(guest& g, frame_kind kind) {
   if (!g.shown || facts_.witness) return false;
-  if (!has_caught_up_ && kind != frame_kind::local) {
-    has_caught_up_ = facts_.flags->state().initialized != 0;
-    if (!has_caught_up_) return true;
+  has_caught_up_ = has_caught_up_ || facts_.flags->state().initialized != 0;
+  if (!has_caught_up_) {
+    // Without a majority it never will: then it shows what it has by the rights that it knows.
+    const bool may_catch_up = leader_ || ticks_ * tick_ns < hold_ns / 2;
+    const bool has_rights_to_lose = g.who.node() == 0 && door_.are_rights_in_force();
+    if (kind != frame_kind::local || (may_catch_up && has_rights_to_lose)) return true;
   }
   if (!g.is_in_doubt() || (!leader_ && kind == frame_kind::local)) return false;
   if (g.look == 0) g.look = looks_begun_ + 1;
@@ -154,7 +157,7 @@ void router::let_in(guest& g, arrival a, subject about) {
   if (!is_about_keys(about) || g.in_all < least || lags_) {
     if (const auto why = why_not_now(g, *a.frame, about)) return turn_away(a, *why);
     if (g.is_told && kind != frame_kind::admin && !is_about_keys(about))
-      a.frame = signed_by(g.who, unix_time_ms(), *a.frame);
+      a.frame = signed_by(g.signature, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
   }
@@ -218,7 +221,7 @@ frame_ptr router::signed_by_this_node(frame_ptr f) {
   pb::Who itself;
   itself.set_node(facts_.self.value());
   itself.set_via(facts_.self.value());
-  return signed_by(itself, unix_time_ms(), *f);
+  return signed_by(itself.SerializeAsString(), unix_time_ms(), *f);
 }
 
 // ---------------------------------------------------------------- waiting

@@ -199,6 +199,16 @@ TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_bef
   EXPECT_EQ(seen.proposals_batches[0].list[0].from.connection, connection_id{2});
 }
 
+TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
+  apply(false);
+  const auto read = to_slice(written<pb::Query>("kv_get { key: 'k' }"));
+  sends(client("alice"), frame_kind::local, read, 1);
+  commit("access_set { name: 'alice' }");
+  apply();
+  tick();
+  EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 1"));
+}
+
 TEST_F(door, a_new_token_waits_until_this_node_has_applied_it_and_keeps_its_order) {
   commit(new_token);
   EXPECT_FALSE(commands(with_token(a_hash), stop));
