@@ -14,6 +14,7 @@
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/tokens.hpp"
 
 namespace blixard::state {
 namespace {
@@ -109,6 +110,8 @@ void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answe
     return;
   }
   const auto* old = table.find(wanted.name());
+  if (auto why = why_not_with_its_tokens(w.tables, wanted, w.time_ms))
+    return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
   auto row = row_after(w.tables, wanted);
   const bool takes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
   if (takes_one && (old == nullptr || old->grants_size() == row.grants_size()))

@@ -283,7 +283,10 @@ std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
   vms_and_nodes.loose_disks().items().for_each([&](const auto& i) {
     const auto& disk = i.message->disk();
     for (const auto& file : image.files())
-      if (disk.format().empty() && disk.base() == file.hash()) found = disk.name();
+      if (disk.format().empty() && disk.base() == file.hash())
+        found = tables.of_asker.sees(i.message->key().substr(0, i.message->key().find('/')))
+                    ? disk.name()
+                    : "(of another tenant)";
   });
   return found;
 }

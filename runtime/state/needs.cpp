@@ -135,10 +135,10 @@ void of_everybody(const pb::VmSpec& spec, judge& j) {
 }
 
 void on_network(const tables& t, const std::string& name, std::string_view tenant, judge& j) {
-  const auto network = network_of(t, name);
-  if (network && is_open_to(*network, tenant)) return;
-  if (j.has().in(everywhere) == pb::ROLE_ADMIN) return;
-  const auto shown = name.empty() ? std::string{default_network} : name;
+  const std::string_view shown = name.empty() ? default_network : name;
+  const auto* network = std::get<network_table>(t.all).find(shown);
+  const bool is_open = network != nullptr ? is_open_to(*network, tenant) : shown == default_network;
+  if (is_open || j.has().in(everywhere) == pb::ROLE_ADMIN) return;
   if (bridge_itself(name)) return j.takes(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
   j.refuse(make_error(errc::permission_denied,
                       "there is no network " + quote(shown) + " that is open to tenant " +
@@ -184,6 +184,11 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
   j.takes(pb::ROLE_OPERATOR, tenant, "`vm create`");
   of_the_host(spec, j);
   of_everybody(spec, j);
+  // A clone boots the host's files that its source did, which an admin has given to that tenant.
+  const auto* image = std::get<image_table>(t.all).find(spec.image());
+  if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
+      !(image->source().kernel().empty() && image->source().initrd().empty()))
+    j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
   if (spec.nics().empty()) on_network(t, {}, tenant, j);
   for (const auto& nic : spec.nics()) on_network(t, nic.network(), tenant, j);
 }
@@ -261,7 +266,11 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
 
 void console_write(const tables& t, const pb::Query& q, judge& j) {
   sees_vm(t, q, j);
-  j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.console_write().tenant()), "typing on a console");
+  const auto tenant = tenant_or_default(q.console_write().tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "typing on a console");
+  const auto vm = t.vms_and_nodes.vm(tenant, q.console_write().name());
+  if (vm && !vm->spec().process().argv().empty())
+    j.takes(pb::ROLE_ADMIN, everywhere, "typing to a process of the host");
 }
 
 void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {

@@ -2,6 +2,8 @@
 //
 // The client draws the secret, and the log has its hash alone. Whether a token has ended is the
 // door's to say, by its clock. Rows that have ended go when the next one of their name is made.
+#include "runtime/state/tokens.hpp"
+
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -27,6 +29,33 @@ constexpr std::int64_t invitation_kept_ms = day_ms;
 
 const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
 
+// pb::Token.by: "alice"; or "alice with token 7f3a9c", where that one is of the same name. Such a
+// token goes with the one that it was made with.
+constexpr std::string_view made_with = " with token ";
+
+std::string_view maker_of(const pb::Token& token) {
+  return std::string_view{token.by()}.substr(0, token.by().find(made_with));
+}
+
+/// Null: it was made with none, or that one has ended long ago.
+const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
+  const auto at = token.by().find(made_with);
+  const auto* parent =
+      at == std::string::npos ? nullptr : all.find(token.by().substr(at + made_with.size()));
+  return parent != nullptr && parent->name() == token.name() ? parent : nullptr;
+}
+
+/// The token, the one that it was made with, and so on.
+std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& token) {
+  std::vector<const pb::Token*> out{&token};
+  while (out.size() < tokens_of_a_name_max) {  // an id may have come again
+    const auto* parent = parent_of(all, *out.back());
+    if (parent == nullptr) break;
+    out.push_back(parent);
+  }
+  return out;
+}
+
 /// Who has the token of a name can do all that it can. So that takes the name itself, or an admin
 /// of each tenant in which it has a role.
 void speaks_for(const machine::tables& t, const std::string& name, std::string_view what,
@@ -39,12 +68,15 @@ void speaks_for(const machine::tables& t, const std::string& name, std::string_v
   const auto for_other = std::string{what} + " for " + quote(name);
   // One that has no role yet may be given any by others.
   if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", which has no role,");
-  for (const auto& grant : has.grants()) j.takes(pb::ROLE_ADMIN, grant.tenant(), for_other);
+  for (const auto& grant : has.grants())  // no tenant is named that who asks does not see
+    j.takes(pb::ROLE_ADMIN, j.has().sees(grant.tenant()) ? grant.tenant() : everywhere, for_other);
 }
 
 bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& who,
              const rights& has) {
   if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
+  // Whoever else gives that name a role, its maker can take it back.
+  if (!who.name().empty() && maker_of(token) == who.name()) return true;
   judge j{who, has};
   speaks_for(t, token.name(), {}, j);
   return !j.refusal();
@@ -127,8 +159,10 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   // Else no token would ever end for who has one.
   const auto* own = table.find(who.token());
   if (own != nullptr && own->name() == wanted.name() &&
-      w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN)
+      w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN) {
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
+    token.set_by(who.name() + std::string{made_with} + own->id());
+  }
   forget_ended(w, wanted.name());
   *answer.mutable_tokens()->add_items() = without_hash(token);
   table.put(std::move(token));
@@ -139,7 +173,13 @@ void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
   const auto* token = table.find(id);
   if (token == nullptr || !is_seen(w.tables, *token, w.tables.who, w.tables.of_asker))
     return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
-  table.erase(id);
+  std::vector<std::string> gone;
+  table.items().for_each([&](const token_table::item& i) {
+    if (i.message->name() == token->name() &&
+        std::ranges::count(line_of(table, *i.message), token) != 0)
+      gone.push_back(i.message->id());
+  });
+  for (const auto& one : gone) table.erase(one);
   answer.mutable_done();
 }
 
@@ -158,6 +198,29 @@ std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& 
 }
 
 }  // namespace
+
+std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb::AccessSet& grant,
+                                             std::int64_t now_ms) {
+  const auto has_it = [&](std::string_view name) {
+    pb::Who who;
+    who.set_name(name == name_of({}) ? "" : std::string{name});
+    return t.rights_of(who).in(grant.tenant()) >= grant.role();
+  };
+  if (has_it(grant.name())) return std::nullopt;
+  std::optional<error> why;
+  tokens(t).items().for_each([&](const token_table::item& i) {
+    if (why || i.message->name() != grant.name() || i.message->ends_ms() <= now_ms) return;
+    const auto& first = *line_of(tokens(t), *i.message).back();
+    const std::string maker{maker_of(first)};
+    const bool is_root = !is_dns_label(maker);
+    if (is_root || maker == grant.name() || has_it(maker)) return;
+    why = make_error(errc::invalid_state,
+                     maker + " has made token " + first.id() + " of " + grant.name() +
+                         " and may have kept it, but lacks the role that it would get",
+                     "`token revoke " + first.id() + "` first, and make a new one afterwards");
+  });
+  return why;
+}
 
 const noun& token_noun() {
   using c = pb::Command;

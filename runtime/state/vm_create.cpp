@@ -31,7 +31,7 @@ class returning_vm : at_work {
   void leave_to_others(pb::VmSpec& spec) const;
   /// After it was given its addresses.
   void take_hardware_addresses(pb::Vm& vm) const;
-  [[nodiscard]] bool is_same_machine() const;
+  [[nodiscard]] bool is_same_machine(std::string_view tenant) const;
 
  private:
   [[nodiscard]] bool insists_on(int field) const {
@@ -103,9 +103,20 @@ void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
   }
 }
 
-bool returning_vm::is_same_machine() const {
-  return had_.uuid().size() == uuid_bytes &&
-         !vms_and_nodes.by<disk_index>().with_machine(had_.uuid());
+/// A client says the id, and nodes know files by ids: it must be that of nobody else's.
+bool returning_vm::is_same_machine(std::string_view tenant) const {
+  const auto& id = had_.uuid();
+  if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
+      vms_and_nodes.owner_of(id) || vms_and_nodes.loose_disk_of(id) != nullptr)
+    return false;
+  bool is_anothers = false;
+  vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+    for (const auto& files : n.facts->kept())
+      is_anothers = is_anothers || (files.id() == id &&
+                                    (files.disk() || (tenant_or_default(files.tenant()) != tenant &&
+                                                      !tables.of_asker.changes(everywhere))));
+  });
+  return !is_anothers;
 }
 
 // ---------------------------------------------------------------- of all
@@ -170,7 +181,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (!spec.image().empty()) begin_as(w, vm, image);
   if (!returns) return true;
   former.take_hardware_addresses(vm);
-  if (former.is_same_machine()) {
+  if (former.is_same_machine(spec.tenant())) {
     vm.set_uuid(create.restored().uuid());
     vm.set_booted(true);
   } else if (spec.has_first_boot()) {  // a new machine to its guest, which would do it all again

@@ -142,13 +142,45 @@ void rights_model::judge(const pb::Command& c, const pb::Answer& answer, const s
   if (is_allowed) carry_out(c, has);
 }
 
+void rights_model::make_token(const pb::Command& c, const roles& has) {
+  const auto& wanted = c.token_create();
+  const auto id = hex_of(wanted.hash().substr(0, 3));
+  token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
+  made.maker = c.who().name();
+  if (c.who().node() == 0) made.first_maker = made.maker;
+  if (const auto with = tokens_.find(c.who().token()); with != tokens_.end() &&
+                                                       with->second.name == made.name &&
+                                                       !is_at_least(pb::ROLE_ADMIN, has, "*")) {
+    made.ends_ms = std::min(made.ends_ms, with->second.ends_ms);
+    made.line = with->second.line;
+    made.first_maker = with->second.first_maker;
+  }
+  made.line.insert(id);
+  tokens_[id] = std::move(made);
+}
+
+/// Whether somebody else would get the role by a token that he has made.
+bool rights_model::gives_to_a_maker(const pb::Command& c) const {
+  const auto& set = c.access_set();
+  const auto lacks_it = [&](const std::string& name) {
+    return !is_at_least(set.role(), roles_of(name), set.tenant());
+  };
+  return set.role() != pb::ROLE_NONE && !set.forget() && lacks_it(set.name()) &&
+         std::ranges::any_of(tokens_, [&](const auto& one) {
+           const auto& t = one.second;
+           return t.name == set.name() && t.ends_ms > c.time_ms() && t.first_maker &&
+                  t.first_maker != t.name && lacks_it(*t.first_maker);
+         });
+}
+
 void rights_model::carry_out(const pb::Command& c, const roles& has) {
-  if (const auto& made = c.token_create(); c.has_token_create())
-    tokens_[hex_of(made.hash().substr(0, 3))] = {
-        made.name(), c.time_ms() + static_cast<std::int64_t>(made.lasts_seconds()) * 1000};
+  if (c.has_token_create()) make_token(c, has);
   if (const auto t = tokens_.find(c.token_revoke());
-      t != tokens_.end() && speaks_for(c.who(), has, t->second.name))
-    tokens_.erase(t);
+      t != tokens_.end() && (speaks_for(c.who(), has, t->second.name) ||
+                             (!c.who().name().empty() && t->second.maker == c.who().name())))
+    std::erase_if(tokens_,
+                  [&](const auto& one) { return one.second.line.contains(c.token_revoke()); });
+  if (c.has_access_set() && gives_to_a_maker(c)) return;
   if (!c.has_access_set()) return;
   const auto& set = c.access_set();
   if (set.forget())

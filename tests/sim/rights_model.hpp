@@ -36,6 +36,9 @@ class rights_model {
     std::int64_t ends_ms = 0;
     std::string key{};  // of the host that has claimed it
     std::uint64_t host = 0;
+    std::string maker{};
+    std::set<std::string> line{};  // its own id, and those of the tokens that it goes with
+    std::optional<std::string> first_maker{};  // of that line; nothing: a node
   };
   struct first_time {
     std::optional<std::string> name;  // nothing: nobody said who asked
@@ -49,6 +52,8 @@ class rights_model {
   [[nodiscard]] bool may(const pb::Command& c, const roles& has) const;
   [[nodiscard]] bool is_repeat(const pb::Command& c, const pb::Answer& answer);
   void judge(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
+  void make_token(const pb::Command& c, const roles& has);
+  [[nodiscard]] bool gives_to_a_maker(const pb::Command& c) const;
   void carry_out(const pb::Command& c, const roles& has);
   void claim(const pb::Command& c, const pb::Answer& answer, const state::machine& m);
   void compare_tables(const state::machine& m) const;

@@ -143,7 +143,7 @@ class Locked(TlsCase):
             self.root.ok("access grant admin viewer --tenant crm")
             self.assertEqual((code(piece), code(typing)), (PERMISSION_DENIED, PERMISSION_DENIED))
             self.root.ok("access grant admin operator --tenant crm")
-            self.assertEqual(code(piece), 0)
+            self.assertEqual((code(piece), code(typing)), (0, PERMISSION_DENIED), "db is a process of the host")
             self.root.ok("access revoke admin --tenant crm")
             self.assertEqual(code(piece), PERMISSION_DENIED)
 

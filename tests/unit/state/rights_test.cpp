@@ -412,6 +412,64 @@ TEST_F(locked, who_comes_with_a_token_makes_none_for_himself_that_lasts_longer) 
             first.ends_ms());
 }
 
+TEST_F(locked, a_token_takes_with_it_those_that_were_made_with_it) {
+  auto who = called("viewer-shop");
+  const auto first = does(who, token_for("viewer-shop", 1)).tokens().items(0);
+  const auto apart = does(who, token_for("viewer-shop", 2)).tokens().items(0);
+  who.set_token(first.id());
+  const auto second = does(who, token_for("viewer-shop", 3)).tokens().items(0);
+  EXPECT_EQ(second.by(), "viewer-shop with token " + first.id());
+  who.set_token(second.id());
+  ASSERT_EQ(code_of(does(who, token_for("viewer-shop", 4))), errc::ok);
+  done("token_revoke: '" + first.id() + "'");
+  const auto left = asks("root", "token_list {}").tokens();
+  ASSERT_EQ(left.items_size(), 1);
+  EXPECT_EQ(left.items(0).id(), apart.id());
+}
+
+TEST_F(locked, nobody_gets_a_role_by_a_token_that_he_has_made_for_another_name) {
+  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  grant("viewer-shop", "OPERATOR", "shop");
+  const std::string more = "access_set { name: 'viewer-shop' tenant: 'crm' role: ROLE_VIEWER }";
+  const auto a = does("root", more);
+  EXPECT_EQ(code_of(a), errc::invalid_state);
+  EXPECT_THAT(a.hint(), HasSubstr("token revoke " + id));
+  done("token_revoke: '" + id + "'");
+  done(more);
+}
+
+TEST_F(locked, who_has_made_a_token_can_revoke_it_and_hears_of_no_other_tenant) {
+  grant("admin-shop", "VIEWER", "bank");
+  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  grant("viewer-shop", "VIEWER", "bank");
+  EXPECT_EQ(may("admin-shop", "token_revoke: '" + id + "'"), errc::ok);
+  done("access_set { name: 'admin-shop' tenant: 'bank' }");
+  const auto a = does("admin-shop", token_for("viewer-shop", 2));
+  EXPECT_EQ(code_of(a), errc::permission_denied);
+  EXPECT_THAT(a.message() + a.hint(), Not(HasSubstr("bank")));
+}
+
+TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
+  const auto id = f.sm.disk("crm/crm-data")->disk().id();
+  auto c = written<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
+  c.mutable_vm_create()->mutable_restored()->set_uuid(id);
+  *c.mutable_who() = called("operator-shop");
+  const auto a = f.run(c);
+  ASSERT_EQ(a.message(), "");
+  EXPECT_NE(a.vm().uuid(), id);
+}
+
+TEST_F(locked, the_kernel_that_one_tenant_was_given_is_not_cloned_into_another) {
+  const auto vm =
+      does("root", "vm_create { spec { name: 'k' tenant: 'crm' qemu { kernel: '/k' } } }").vm();
+  done("image_add { node: 1 image { name: 'snap' source { tenant: 'crm' vm: 'k' vm_id: " +
+       std::to_string(vm.id()) + " } " + crm_file + " } }");
+  grant("operator-shop", "OPERATOR", "crm");
+  EXPECT_EQ(may("operator-shop", new_vm("image: 'snap'")), errc::permission_denied);
+  EXPECT_EQ(may("operator-shop", "vm_create { spec { name: 'c' tenant: 'crm' image: 'snap' } }"),
+            errc::ok);
+}
+
 TEST_F(locked, tokens_of_a_name_have_a_bound_and_those_that_ended_long_ago_go) {
   for (int i = 0; i < 100; ++i) done(token_for("viewer-shop", i));
   EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::quota_exceeded);
