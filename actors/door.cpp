@@ -6,6 +6,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
+#include "runtime/state/hosts.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/rights_view.hpp"
@@ -14,8 +15,6 @@ namespace blixard::actors {
 namespace {
 
 using state::subject;
-
-bool is_gone(const pb::Node& node) { return node.removed() || node.state() == pb::NODE_LEFT; }
 
 const pb::Node* row_of(const door_facts& facts, node_id id) {
   const auto* found = facts.known ? facts.known->nodes->find(id) : nullptr;
@@ -32,7 +31,7 @@ bool has_noted_key(const door_facts& facts, node_id id, const std::string& key) 
 
 bool is_member(const door_facts& facts, node_id id) {
   const auto* row = row_of(facts, id);
-  return row != nullptr ? !is_gone(*row) : id == facts.self || facts.conf.contains(id);
+  return row != nullptr ? state::is_member(*row) : id == facts.self || facts.conf.contains(id);
 }
 
 visitor::kind by_token(const door_facts& facts, std::int64_t now_ms, visitor& v) {

@@ -14,6 +14,7 @@
 #include "actors/router.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/base/system.hpp"
+#include "runtime/state/hosts.hpp"
 #include "runtime/state/inventory.hpp"
 #include "runtime/state/rights_view.hpp"
 
@@ -22,8 +23,6 @@ namespace {
 
 using routing::peer_keys;
 using routing::peer_standing;
-
-bool is_no_member(const pb::Node& node) { return node.removed() || node.state() == pb::NODE_LEFT; }
 
 /// What only a member may say. Requests and leases are refused elsewhere, with a reason.
 bool takes_a_member(const frame_ptr& f) {
@@ -51,7 +50,7 @@ void router::note_keys_of_state() {
   if (!door_.has_tls || facts_.witness || !door_.known) return;
   peer_keys::notes all;
   door_.known->nodes->nodes.for_each([&](const state::node_usage& n) {
-    const bool removed = is_no_member(*n.facts);
+    const bool removed = !state::is_member(*n.facts);
     all[n.id] = {removed ? n.facts->key() : door_.known->noted_key(n.id), removed};
   });
   follow_keys(keys_.hear_all(door_.known->index, std::move(all)));
@@ -94,8 +93,8 @@ bool router::is_about_a_key(const inbound& in, const frame& f) {
     if (!parse(a, f.body()) || a.nodes().nodes().empty()) return true;
     const auto& node = a.nodes().nodes(0);
     const auto changed =
-        keys_.hear(node_id{node.id()}, {node.key(), is_no_member(node), log_index{a.index()}});
-    if (changed.any && !node.key().empty() && !is_no_member(node))
+        keys_.hear(node_id{node.id()}, {node.key(), !state::is_member(node), log_index{a.index()}});
+    if (changed.any && !node.key().empty() && state::is_member(node))
       spdlog::info("node {} has confirmed the key of node {}", in.peer.value(), node.id());
     follow_keys(changed);
     return true;

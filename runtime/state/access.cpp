@@ -8,6 +8,7 @@
 
 #include "runtime/base/hex.hpp"
 #include "runtime/base/planted_rights.hpp"
+#include "runtime/state/hosts.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/rights_view.hpp"
@@ -38,9 +39,7 @@ rights of_who(const inventory& nodes, const access_table::tree& names,
   if (who.outside()) return rights::none();
   if (who.node() != 0) {
     const auto* node = nodes.find(node_id{who.node()});
-    const bool is_gone =
-        node != nullptr && (node->facts->removed() || node->facts->state() == pb::NODE_LEFT);
-    return is_gone ? rights::none() : rights{};
+    return node == nullptr || is_member(*node->facts) ? rights{} : rights::none();
   }
   // The door may not have heard that it was revoked.
   if (!who.token().empty() && !planted(rights_bug::revoked_token_counts)) {
@@ -209,8 +208,7 @@ const pb::Token* rights_view::token(std::string_view hash) const {
 
 std::string rights_view::noted_key(node_id id) const {
   const auto* node = nodes->find(id);
-  if (node != nullptr && !node->facts->removed() && node->facts->state() != pb::NODE_LEFT)
-    return node->facts->key();
+  if (node != nullptr && is_member(*node->facts)) return node->facts->key();
   const pb::Token* latest = nullptr;
   tokens.for_each([&](const token_table::item& i) {
     const auto& token = *i.message;

@@ -21,8 +21,6 @@ constexpr std::size_t pem_max_bytes = 1024;
 constexpr std::size_t number_digits = 10;
 constexpr const char* invite_again = "an admin can: node invite";
 
-bool is_member(const pb::Node& node) { return !node.removed() && node.state() != pb::NODE_LEFT; }
-
 token_table& tokens_of(const at_work& w) { return std::get<token_table>(w.tables.all); }
 
 template <class Test>  // bool(const pb::Token&)

@@ -23,6 +23,11 @@ inline constexpr std::size_t authorities_max = 32;
 /// For so long a host that has claimed an id may start.
 inline constexpr std::int64_t claim_lasts_ms = 24 * 3'600'000;
 
+/// Of a row of the inventory, which removed nodes keep.
+[[nodiscard]] inline bool is_member(const pb::Node& node) {
+  return !node.removed() && node.state() != pb::NODE_LEFT;
+}
+
 /// Why that claim would be refused at that time. Who would propose it asks first, so that refused
 /// claims do not reach the log.
 [[nodiscard]] std::optional<error> why_not_claimed(const rights_view& known,
