@@ -179,8 +179,8 @@ std::vector<std::string> authorities_in(std::string_view text) {
 tl::expected<authority, error> authority::first(const std::string& key) {
   const auto own = key_in(key);
   if (!own) return unusable("an authority needs a private key");
-  return signed_for(as_authority(own.get()), nullptr, own.get()).map([&](const auto& chain) {
-    return authority{key, chain};
+  return signed_for(as_authority(own.get()), nullptr, own.get()).map([&](const auto& alone) {
+    return authority{key, alone};
   });
 }
 
