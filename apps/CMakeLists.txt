@@ -7,6 +7,8 @@ blixard_library(cli
 target_compile_definitions(blixard_cli PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}")
 target_link_libraries(blixard_cli PRIVATE nlohmann_json::nlohmann_json)
 
+add_subdirectory(page)
+
 # A library, so that a second program with fault points compiles anew only what knows of them.
 blixard_library(node
   SOURCES core_config.cpp init.cpp join.cpp member_search.cpp node.cpp node_check.cpp node_disk.cpp node_images.cpp
@@ -17,7 +19,7 @@ blixard_library(node
      node_self.cpp node_stop.cpp restore.cpp whereabouts.cpp"
     "node_check.cpp node_ready.cpp node_tls.cpp recover.cpp"
     "init.cpp join.cpp setup.cpp"
-  LINK blixard_cli blixard_actors blixard_storage blixard_vm blixard_network)
+  LINK blixard_cli blixard_actors blixard_storage blixard_vm blixard_network blixard_page)
 add_executable(blixard main.cpp)
 target_link_libraries(blixard PRIVATE blixard_node)
 add_subdirectory(package)
