@@ -21,6 +21,9 @@
 namespace blixard::disks {
 class resting_copies;
 }
+namespace blixard::figures {
+class recorder;
+}
 namespace blixard::metrics {
 class registry;
 }
@@ -123,6 +126,8 @@ struct shared_facts {
   std::int64_t copy_patience_ms = 600'000;
   /// Of the networks of VMs on this host; null: they have none here.
   network::host_network* network = nullptr;
+  /// What this host and its VMs use; null: nobody measures it.
+  const figures::recorder* recorder = nullptr;
   /// Makes copies of disks that no VM has; null: not here.
   disks::resting_copies* resting = nullptr;
   /// Nothing is left to be done, and the process ends: large memory need not be freed any more.

@@ -102,6 +102,7 @@ class state_reader {
   void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
   void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void about_figures(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);
   void refuse(const origin& to, const error& e);
   [[nodiscard]] pb::Answer no_vm(const std::string& tenant, const std::string& name) const;

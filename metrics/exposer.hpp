@@ -41,6 +41,8 @@ struct exposer_sources {
   std::function<readiness()> live;
   std::function<std::string()> metrics;  // Prometheus text: registry::text
   std::function<readiness()> ready;
+  /// The text of /metrics/vms, or for a person why it is not shown. Empty function: no such page.
+  std::function<tl::expected<std::string, std::string>()> vms = {};
 };
 
 class exposer {

@@ -58,6 +58,7 @@ struct node_config {
   endpoint bind{"127.0.0.1", 7001};
   std::optional<endpoint> advertise;  // default: bind, with the port it got
   endpoint metrics{"127.0.0.1", 9464};
+  std::string vm_metrics = "auto";  // whether /metrics/vms names VMs there: auto | on | off
 
   bool bootstrap = false;      // make a new cluster of this node (once; ignored with data present)
   std::vector<endpoint> join;  // members to ask for admission; empty with data present or bootstrap

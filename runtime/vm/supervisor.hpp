@@ -39,6 +39,10 @@ class Vm;
 class VmReport_One;
 }  // namespace blixard::pb
 
+namespace blixard::figures {
+class recorder;
+}
+
 namespace blixard::vm {
 
 /// How far disks are that are made of images.
@@ -90,6 +94,8 @@ struct supervisor_options {
   /// What a VM's guard wishes to have decided about the copies of its disks; again while it stands,
   /// every second or so. As on_report.
   std::function<void(vm_id, const copies::wish&)> on_wish;
+  /// Hears which VMs there are to measure, and outlives the supervisor; null: nobody measures.
+  figures::recorder* recorder = nullptr;
   /// A line for the log (level: "info" or "warn"). Called on the supervisor's thread; may be empty.
   std::function<void(const char* level, const std::string& line)> on_log;
 };
