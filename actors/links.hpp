@@ -24,6 +24,9 @@ class resting_copies;
 namespace blixard::figures {
 class recorder;
 }
+namespace blixard::images {
+class task_board;
+}
 namespace blixard::metrics {
 class registry;
 }
@@ -130,6 +133,8 @@ struct shared_facts {
   const figures::recorder* recorder = nullptr;
   /// Makes copies of disks that no VM has; null: not here.
   disks::resting_copies* resting = nullptr;
+  /// Where this node's long work is entered, so that the cluster hears of it; null: nowhere.
+  images::task_board* tasks = nullptr;
   /// Nothing is left to be done, and the process ends: large memory need not be freed any more.
   std::atomic<bool> process_ends{false};  // writer: the node
 };

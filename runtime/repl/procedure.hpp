@@ -33,6 +33,7 @@ class procedure {
   [[nodiscard]] virtual task::step on_timer(task_clock now);
   [[nodiscard]] virtual task::step on_choice(bool yes, task_clock now);
   [[nodiscard]] virtual std::vector<request> last_words();
+  [[nodiscard]] virtual std::string what_goes_on() const { return {}; }
 };
 
 // Steps that most procedures take.

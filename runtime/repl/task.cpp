@@ -198,6 +198,10 @@ task::step task::on_choice(bool yes, task_clock now) {
   return procedure_ ? procedure_->on_choice(yes, now) : ask(now);
 }
 
+std::string task::what_goes_on() const {
+  return procedure_ ? procedure_->what_goes_on() : std::string{};
+}
+
 std::vector<request> task::last_words() {
   return procedure_ ? procedure_->last_words() : std::vector<request>{};
 }

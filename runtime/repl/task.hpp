@@ -73,6 +73,8 @@ class task {
   /// Somebody has ended it half way: what is still to be sent, so that nothing of it stays with
   /// nodes. Nobody has to wait for the answers.
   [[nodiscard]] std::vector<request> last_words();
+  /// Instead of these: a hint that leads to what the cluster goes on with. Empty: nothing does.
+  [[nodiscard]] std::string what_goes_on() const;
 
   /// What is run; of `watch`, the command that is watched.
   [[nodiscard]] const invocation& shown() const noexcept { return inner_; }

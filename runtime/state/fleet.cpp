@@ -345,6 +345,10 @@ void fleet::count_node(const node_usage& n, sign s) {
 void fleet::put_node(pb::Node node) {
   const node_id id{node.id()};
   node.clear_allocated();
+  if (node.has_drain())
+    drains_.insert(id);
+  else
+    drains_.erase(id);
   inventory_.remember(id, index_);
   node_usage now;
   if (const auto* old = inventory_.find(id)) {

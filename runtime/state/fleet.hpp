@@ -159,6 +159,9 @@ class fleet {
   /// The same VMs by tenant and name.
   [[nodiscard]] const vm_name_tree& names() const noexcept { return names_; }
 
+  /// Nodes whose drain is not over (pb::Node.drain).
+  [[nodiscard]] const std::set<node_id>& drains() const noexcept { return drains_; }
+
   /// The node is healthy: its lease is alive.
   [[nodiscard]] bool is_there(node_id node) const;
 
@@ -208,6 +211,7 @@ class fleet {
   vm_name_tree names_;
   tenant_tree tenants_;
   vm_indexes indexes_;
+  std::set<node_id> drains_;
   disk_table disks_;                                         // that no VM has
   std::unordered_map<std::string, std::string> disk_files_;  // of those: id -> key
   hash128 sum_;

@@ -19,6 +19,7 @@ const noun& rule_noun();
 const noun& access_noun();
 const noun& token_noun();
 const noun& host_noun();
+const noun& task_noun();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_noun>;
@@ -28,6 +29,7 @@ using rule_table = named_table<pb::Rule, &pb::Rule::name, rule_noun>;
 using access_table = named_table<pb::Access, &pb::Access::name, access_noun>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_noun>;
 using authority_table = named_table<pb::Authority, &pb::Authority::name, host_noun>;
+using task_table = named_table<pb::Task, &pb::Task::key, task_noun>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -40,6 +42,7 @@ using all_tables = std::tuple<  //
     rule_table,                 //
     access_table,               //
     token_table,                //
+    task_table,                 //
     authority_table>;
 
 /// What hosts carry out beside VMs and nodes: each has a copy of these tables, a new one whenever

@@ -193,6 +193,11 @@ class driver final : private consensus::surroundings,
   void own_vms();
   [[nodiscard]] bool is_disk_there(const pb::Vm& vm) const;
 
+  // driver_tasks.cpp
+  struct task_work;
+  void work_on_tasks();
+  void hear_of_tasks(const entry& e);
+
   site& where_;
   host& world_;
   const settings& common_;
@@ -204,6 +209,7 @@ class driver final : private consensus::surroundings,
   std::map<std::uint64_t, log_index> needed_;  // by a read round, what anybody had committed
   raft::decoded_message sent_;                 // scratch
   routing::peer_keys keys_{600 * ms};          // two election timeouts
+  std::shared_ptr<task_work> tasks_;           // null: in this seed there are none
   bool gone_ = false;
   std::uint64_t ticks_ = 0;
 

@@ -60,11 +60,13 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"update", 0},
                                                {"failover", 0},
                                                {"returned_to", 0},
-                                               {"rights", 0}}};
+                                               {"rights", 0},
+                                               {"tasks", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",        "retry_without_session", "empty_disk_votes",      "removed_id_is_new",
-    "end_unheard", "absent_know_all",       "own_commands_unsigned",
+    "end_unheard", "absent_know_all",       "own_commands_unsigned", "task_begun_twice",
+    "image_without_task",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{

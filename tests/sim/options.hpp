@@ -70,8 +70,9 @@ enum class fault : std::uint8_t {
   returned_to,  // a node with a frozen VM registers, and that VM's new host shuts down (chance
                 // each)
   rights,       // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
+  tasks,        // a node begins a job; somebody cancels a task, or drains a node (chance per 50 ms)
 };
-inline constexpr std::size_t fault_count = 49;
+inline constexpr std::size_t fault_count = 50;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to
@@ -84,8 +85,10 @@ enum class mutant : std::uint8_t {
   end_unheard,            // a member of a cluster that was recovered elsewhere goes on when told so
   absent_know_all,        // the level rises whatever the programs of members know that are away
   own_commands_unsigned,  // what a node does by itself is done by anybody
+  task_begun_twice,       // the beginning of a task loses its operation id
+  image_without_task,     // a node adds an image, whatever has become of its task
 };
-inline constexpr std::size_t mutant_count = 7;
+inline constexpr std::size_t mutant_count = 9;
 /// The names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 

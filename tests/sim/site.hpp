@@ -200,6 +200,7 @@ struct settings {
   bool ranks = false;            // of elections, by id
   bool adaptive_window = false;  // the core is shown the time
   bool rights = false;           // rights.cpp
+  ppm tasks = 0;                 // driver_tasks.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

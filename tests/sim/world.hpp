@@ -323,6 +323,7 @@ class world final : public host {
   roster<member> members_;
   std::unique_ptr<clients> clients_;
   std::shared_ptr<rights_work> rights_;      // null: in this seed there are none
+  std::shared_ptr<class task_model> tasks_;  // the same
   std::vector<std::uint64_t> client_wakes_;  // by client: the timer that counts
 
   std::vector<event> events_;  // the next one last
