@@ -153,6 +153,9 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(router_overloaded, "blixard_router_overloaded_total", counter, none, "Requests refused with `overloaded`.") \
   X(router_invalid, "blixard_router_invalid_frames_total", counter, none, "Frames or handshakes refused as malformed, too large or from a stranger.") \
   X(router_denied, "blixard_router_denied_total", counter, none, "Commands, and reads of keys, that clients of this node had no right to; and requests with a word that does not count.") \
+  X(http_connections, "blixard_http_connections", gauge, none, "Open connections to the API and the page.") \
+  X(http_requests, "blixard_http_requests_total", counter, none, "Requests to the API and the page.") \
+  X(http_dropped, "blixard_http_dropped_total", counter, none, "Connections to the API that were closed because they were too slow, or to make room.") \
   X(net_connections, "blixard_net_connections", gauge, none, "Open connections of this node.") \
   X(net_clients, "blixard_net_clients", gauge, none, "Open connections of clients.") \
   X(net_clients_max, "blixard_net_clients_max", gauge, none, "Connections of clients that this node takes, as its file descriptors allow; beyond that they are refused.") \

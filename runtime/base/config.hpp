@@ -50,6 +50,16 @@ struct tls_files {
   }
 };
 
+/// Where and how a node serves the API and the page.
+struct http_config {
+  std::optional<endpoint> address = endpoint{"127.0.0.1", 7080};  // nothing: nowhere
+  bool is_chosen = false;  // else the node starts also where that address is taken
+  std::string cert;        // to show instead of one of the cluster's; with `key`
+  std::string key;
+  std::vector<std::string> names;  // more of this host, for a certificate of the cluster's
+  std::string page_dir;            // has files that take the place of those in the program
+};
+
 /// Everything `blixard node` can be told. Sizes are bytes, times milliseconds.
 struct node_config {
   node_id id;            // required, 1 or more
@@ -58,6 +68,7 @@ struct node_config {
   endpoint bind{"127.0.0.1", 7001};
   std::optional<endpoint> advertise;  // default: bind, with the port it got
   endpoint metrics{"127.0.0.1", 9464};
+  http_config http;
   std::string vm_metrics = "auto";  // whether /metrics/vms names VMs there: auto | on | off
 
   bool bootstrap = false;      // make a new cluster of this node (once; ignored with data present)

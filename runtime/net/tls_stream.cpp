@@ -130,6 +130,7 @@ tls_stream::tls_stream(unique_fd fd, const tls_stream_options& options, ssl_ctx_
         if (write == 0 && size > 0)
           static_cast<tls_stream*>(self)->count_talk(type, *static_cast<const std::byte*>(bytes));
       });
+  if (options_.prepare) options_.prepare(ssl_);
   if (options_.dials)
     SSL_set_connect_state(ssl_);
   else

@@ -24,6 +24,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -78,6 +79,8 @@ struct tls_stream_options {
   std::string_view plain_answer;
   // A new key for what this side sends after so many records; RFC 8446 (5.5) allows AES-GCM 2^24.5.
   std::uint32_t records_per_key = 1U << 22;
+  // Sets up what differs from the context, before the handshake; empty: nothing does.
+  std::function<void(ssl_st*)> prepare;
 };
 
 class tls_stream final : public byte_stream {

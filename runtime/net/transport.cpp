@@ -221,10 +221,34 @@ void transport::on_closed(session& s) {
     doorkeeper_.left(s);
 }
 
+// ---------------------------------------------------------------- clients without a socket
+
+connection_id transport::open_inner(const address& remote, std::shared_ptr<const proof> shown,
+                                    std::shared_ptr<inner_client> client) {
+  const connection_id id{++serial_ << place_bits};  // no session has that serial number
+  inner_.emplace(id,
+                 inner{{.id = id, .remote = remote, .shown = std::move(shown)}, std::move(client)});
+  return id;
+}
+
+tl::expected<void, error> transport::receive_inner(connection_id from, const frame_ptr& f) {
+  if (auto why = why_no_clients()) return tl::unexpected(std::move(*why));
+  const auto it = inner_.find(from);
+  if (it == inner_.end())
+    return tl::unexpected(
+        make_error(errc::unavailable, "the node has closed the connection", "try again"));
+  handler_.on_frames(it->second.about, std::span<const frame_ptr>(&f, 1));
+  return {};
+}
+
 // ---------------------------------------------------------------- sending
 
 bool transport::send(connection_id to, frame_ptr f, std::uint64_t supersede_key) {
   session* s = find(to);
+  if (const auto it = s == nullptr ? inner_.find(to) : inner_.end(); it != inner_.end()) {
+    it->second.client->take(std::move(f));
+    return true;
+  }
   if (s == nullptr || !s->open()) {
     shared_.counters.of(f->header().cls).dropped_frames.add();
     return false;
@@ -246,8 +270,9 @@ std::size_t transport::room(node_id to, channel c, priority cls) const {
 }
 
 bool transport::takes_answers(connection_id to) const {
-  const session* s = find(to);
-  return s != nullptr && doorkeeper_.takes_answers(*s);
+  if (const session* s = find(to)) return doorkeeper_.takes_answers(*s);
+  const auto it = inner_.find(to);
+  return it != inner_.end() && it->second.client->takes_answers();
 }
 
 bool transport::takes_answers(node_id to) const {
@@ -261,6 +286,7 @@ bool transport::connected(node_id id) const {
 }
 
 std::optional<connection_info> transport::info(connection_id id) const {
+  if (const auto it = inner_.find(id); it != inner_.end()) return it->second.about;
   const session* s = find(id);
   if (s == nullptr || !s->announced()) return std::nullopt;
   return s->info();
@@ -268,6 +294,10 @@ std::optional<connection_info> transport::info(connection_id id) const {
 
 void transport::close(connection_id id) {
   if (session* s = find(id)) s->close(close_reason::local);
+  const auto gone = inner_.extract(id);
+  if (gone.empty()) return;
+  handler_.on_disconnected(gone.mapped().about, close_reason::local);
+  gone.mapped().client->on_closed();
 }
 
 void transport::key_replaced(node_id id) {

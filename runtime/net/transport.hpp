@@ -32,6 +32,7 @@
 #include <span>
 #include <string>
 #include <tl/expected.hpp>
+#include <unordered_map>
 #include <vector>
 
 #include "runtime/net/dialler.hpp"
@@ -107,6 +108,13 @@ class transport final : io_handler, turn_hook, session_owner {
   /// of a turn.
   [[nodiscard]] bool takes_answers(connection_id to) const;
   [[nodiscard]] bool takes_answers(node_id to) const;
+
+  /// A connection without a socket, for a client at `remote` that has shown that. Who calls this
+  /// bounds their number. It lasts until `close`.
+  [[nodiscard]] connection_id open_inner(const address& remote, std::shared_ptr<const proof> shown,
+                                         std::shared_ptr<inner_client> client);
+  /// As if that request had been read from it. Errors: unavailable, and nobody has seen it.
+  [[nodiscard]] tl::expected<void, error> receive_inner(connection_id from, const frame_ptr& f);
 
   void close(connection_id id);
 
@@ -184,6 +192,11 @@ class transport final : io_handler, turn_hook, session_owner {
   std::vector<std::unique_ptr<session>> table_;
   std::vector<std::size_t> free_places_;
   std::uint64_t serial_ = 0;
+  struct inner {
+    connection_info about;
+    std::shared_ptr<inner_client> client;
+  };
+  std::unordered_map<connection_id, inner> inner_;
   std::vector<session*> dirty_;   // to be flushed at the end of the turn
   std::vector<session*> closed_;  // to be reported and deleted at the end of the turn
   std::vector<session*> scratch_;

@@ -68,6 +68,18 @@ class transport_handler {
   ~transport_handler() = default;
 };
 
+/// A client whose socket another part of this process has, as the HTTP server does. To the
+/// transport's handler it is a connection like any other. All calls on the loop thread.
+class inner_client {
+ public:
+  virtual ~inner_client() = default;
+  virtual void take(frame_ptr answer) = 0;
+  /// As transport::takes_answers.
+  [[nodiscard]] virtual bool takes_answers() const = 0;
+  /// Nothing comes after this.
+  virtual void on_closed() = 0;
+};
+
 struct transport_config {
   node_id self;
   cluster_id cluster;             // 0: not known yet, see set_cluster

@@ -72,6 +72,8 @@ struct invocation {
   std::vector<std::string> args;
   std::map<std::string, std::vector<std::string>, std::less<>> flags;  // by name with dashes
   std::shared_ptr<const node_names> nodes;  // for who reads the answer; null: by their numbers
+  /// What files of this side contain, by the names that flags give them: these are not opened.
+  std::map<std::string, std::string, std::less<>> texts;
 
   [[nodiscard]] bool has(std::string_view flag) const;
   /// The last value of a flag, or nothing.

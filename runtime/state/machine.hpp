@@ -32,6 +32,7 @@
 
 namespace blixard::pb {
 class Answer;
+class Command;
 class NamedDisk;
 class Node;
 class Query;
@@ -103,6 +104,8 @@ class snapshot_view {
   bool write(const snapshot_context& context, const byte_sink& sink) const;
   /// The same, as one slice. Precondition: less than 4 GiB.
   [[nodiscard]] slice encode(const snapshot_context& context) const;
+  /// What the command would be answered if it came next. Not of keys. O(VMs).
+  [[nodiscard]] pb::Answer trial(const pb::Command& command) const;
   /// Ends this view. Where it is the last copy, with a call of `between` after each few dozen
   /// objects that are freed, so that this takes its time (base/background.hpp).
   void let_go(const std::function<void()>& between);
