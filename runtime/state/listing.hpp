@@ -56,6 +56,7 @@ struct list_options {
   std::int64_t since_ms = 0;  // that its lease ended (unix time); 0: not known
   eyes see;                   // what nodes are
   rights of_asker;            // the machine fills it in, by pb::Query.who
+  std::int64_t now_ms = 0;    // the answering node's clock (unix time); 0: not known
 };
 
 /// Without a majority nothing tells the log that a node's VMs stand still without its lease.
