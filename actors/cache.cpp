@@ -13,7 +13,6 @@
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "messages/uuid.hpp"
-#include "messages/vm_copies.hpp"
 #include "runtime/consensus/place_command.hpp"
 #include "runtime/net/loop.hpp"
 #include "runtime/state/feasibility.hpp"
@@ -107,7 +106,6 @@ cache::behavior_type cache::make_behavior() {
   return {
       [this](const plan_command& command) { plan(command); },
       [this](const complete_answer& request) { complete(request); },
-      [this](const place_vm& request) { place(request); },
       [this](const inventory_changed& change) { inventory_ = change.inventory; },
       [this](const local_query& q) { stats(q); },
       [this](const plan_found& found) { planned(found); },
@@ -172,23 +170,6 @@ void cache::go_on(const creation& r, const found_ptr& found) {
   create.set_disk_id(drawn_uuid());
   proposals out;
   out.list.push_back({r.from, command_frame(*r.command, r.frame->header(), encodes_)});
-  send(to_.raft, std::move(out));
-}
-
-void cache::place(const place_vm& request) {
-  const auto& vm = *request.vm;
-  const auto homes = state::homes_of(vm, *inventory_);
-  // One that has outgrown its node is better where it was than nowhere (runtime/state/vm_set.hpp).
-  decide(inventory_, vm.outgrown() ? as_it_runs_here(vm).spec() : vm.spec(),
-         consensus::as_kept(state::gave_up(vm), homes, state::seat_of(vm)), request);
-}
-
-void cache::go_on(const place_vm& r, const found_ptr& found) {
-  auto c = consensus::place_command(*inventory_, r, found->decision());
-  if (!c || !pace_.admits(*c, net::monotonic_ns())) return;
-  c->set_time_ms(unix_time_ms());
-  proposals out;
-  out.list.push_back({origin{}, command_frame(*c, {}, encodes_)});
   send(to_.raft, std::move(out));
 }
 

@@ -14,7 +14,6 @@
 #include "actors/links.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/cache/caches.hpp"
-#include "runtime/consensus/entry_pace.hpp"
 
 namespace blixard::pb {
 class ClusterStatus;
@@ -32,7 +31,6 @@ class cache final : public hosted<cache_actor::base> {
  private:
   void plan(const plan_command& command);
   void complete(const complete_answer& request);
-  void place(const place_vm& request);
   void stats(const local_query& q);
   void fill_links(pb::ClusterStatus& status);
 
@@ -43,14 +41,13 @@ class cache final : public hosted<cache_actor::base> {
     std::shared_ptr<pb::Command> command;
   };
   /// What goes on once there is a decision.
-  using continuation = std::variant<creation, place_vm, complete_answer>;
+  using continuation = std::variant<creation, complete_answer>;
 
   void decide(const inventory_ptr& in, const pb::VmSpec& spec, const state::plan_options& options,
               continuation then);
   void planned(const plan_found& found);
   using found_ptr = blixard::cache::placement_cache::value;
   void go_on(const creation& r, const found_ptr& found);
-  void go_on(const place_vm& r, const found_ptr& found);
   void go_on(const complete_answer& r, const found_ptr& found);
   void bind(metrics::registry& r, metrics::cache_name name, const blixard::cache::cache_stats& s);
 
@@ -63,7 +60,6 @@ class cache final : public hosted<cache_actor::base> {
   std::shared_ptr<const link_view> recorded_links_;
   std::unordered_map<blixard::cache::waiter_id, continuation> waiting_;  // for a plan
   blixard::cache::waiter_id last_waiter_ = 0;
-  consensus::entry_pace pace_;  // of places
   metrics::counter encodes_;
   std::vector<metrics::registry::binding> bindings_;
 };

@@ -228,6 +228,16 @@ struct plan_found {
   plan_job_ptr job;
   std::shared_ptr<state::ranking> found;  // the cache's, from here on
 };
+/// VMs that need a node, in the order in which they are to get one, and the nodes as of then.
+struct places_wanted {
+  std::vector<place_vm> vms;
+  inventory_ptr inventory;
+};
+/// May one host fail (reserve_watch.hpp).
+struct reserve_question;
+struct reserve_wanted {
+  std::shared_ptr<reserve_question> question;
+};
 /// An answer that lacks only what the caches know (summary, decision); completed and sent to
 /// `from`.
 struct complete_answer {
@@ -337,7 +347,8 @@ BLIXARD_LOCAL_MESSAGE(take_snapshot)
 BLIXARD_LOCAL_MESSAGE(machine_loaded)
 BLIXARD_LOCAL_MESSAGE(inventory_changed)
 BLIXARD_LOCAL_MESSAGE(plan_command)
-BLIXARD_LOCAL_MESSAGE(place_vm)
+BLIXARD_LOCAL_MESSAGE(places_wanted)
+BLIXARD_LOCAL_MESSAGE(reserve_wanted)
 BLIXARD_LOCAL_MESSAGE(complete_answer)
 BLIXARD_LOCAL_MESSAGE(plan_wanted)
 BLIXARD_LOCAL_MESSAGE(plan_found)

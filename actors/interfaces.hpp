@@ -7,7 +7,7 @@
 //   wal         own loop    writes and syncs                    -> raft
 //   node-state  I/O loop    the replicated state machine        -> router, cache, vm, raft
 //   cache       I/O loop    summaries, placement decisions      -> router, raft, planner
-//   planner     scheduler   scans the inventory for the cache   -> cache
+//   planner     scheduler   what takes a scan of the inventory  -> cache, raft
 //   vm          scheduler   this node's VM supervisor           -> router
 //   images      own thread  files of images, disks made of them -> router
 //   repl        scheduler   a shell on the node's terminal      -> router
@@ -131,14 +131,19 @@ using state_actor =
 
 /// CACHE: versioned, bounded, single-flight results of computations over the inventory.
 using cache_actor = caf::typed_actor<caf::reacts_to<plan_command>, caf::reacts_to<complete_answer>,
-                                     caf::reacts_to<place_vm>,
                                      // A new version: results of older ones are never served again.
                                      caf::reacts_to<inventory_changed>, caf::reacts_to<local_query>,
                                      // From the planner: goes on for everybody who waits for it.
                                      caf::reacts_to<plan_found>>;
 
-/// PLANNER: plans what the cache does not have. It has no state; the cache goes on meanwhile.
+/// PLANNER: plans what the cache does not have, which goes on meanwhile; places VMs that wait.
 using planner_actor = caf::typed_actor<caf::reacts_to<plan_wanted>,
+                                       // From node-state: each gets a proposal, in their order.
+                                       caf::reacts_to<places_wanted>,
+                                       // From node-state: with a status, that goes on to the cache.
+                                       caf::reacts_to<reserve_wanted>,
+                                       // INTERNAL: the next slice of a survey of the reserve.
+                                       caf::reacts_to<look_atom>,
                                        // HIGH, from the node: every second, for /livez.
                                        caf::reacts_to<heartbeat>>;
 

@@ -60,7 +60,9 @@ class node_state final : public hosted<state_actor::base>,
 
   // consensus::duties::listener
   void propose(consensus::duty why, slice command) override;
-  void place(place_vm&& vm) override { send(to_.cache, std::move(vm)); }
+  void place(std::vector<place_vm>&& vms) override {
+    send(to_.planner, places_wanted{std::move(vms), machine_.inventory()});
+  }
 
   void apply(committed& batch);
   void use(machine_loaded& m);

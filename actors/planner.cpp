@@ -1,12 +1,20 @@
 #include "actors/planner.hpp"
 
+#include <utility>
+
+#include "actors/frames.hpp"
 #include "actors/vital.hpp"
+#include "runtime/base/unix_time.hpp"
 #include "runtime/cache/caches.hpp"
+#include "runtime/consensus/place_command.hpp"
+#include "runtime/net/loop.hpp"
 
 namespace blixard::actors {
 
-planner::planner(caf::actor_config& config, const links& to)
-    : planner_actor::base(config), to_(to) {
+planner::planner(caf::actor_config& config, const links& to, const shared_facts& facts)
+    : planner_actor::base(config),
+      to_(to),
+      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()) {
   set_exception_handler(must_not_throw("planner"));
 }
 
@@ -15,8 +23,22 @@ planner::behavior_type planner::make_behavior() {
       [this](const plan_wanted& w) {
         send(to_.cache, plan_found{w.job, w.job->run()});
       },
+      [this](const places_wanted& w) { place(w); },
+      [](const reserve_wanted&) {},
+      [](look_atom) {},
       [](const heartbeat& h) { beat(h); },
   };
+}
+
+void planner::place(const places_wanted& wanted) {
+  proposals out;
+  for (auto& c : consensus::place_commands(*wanted.inventory, wanted.vms)) {
+    if (!pace_.admits(c, net::monotonic_ns())) continue;
+    c.set_time_ms(unix_time_ms());
+    out.list.push_back(
+        {origin{}, frame::make({.kind = frame_kind::command}, encode_command(c, encodes_))});
+  }
+  if (!out.list.empty()) send(to_.raft, std::move(out));
 }
 
 }  // namespace blixard::actors

@@ -445,7 +445,7 @@ void node::spawn() {
   links_.wal = actors::spawn_hosted<actors::wal>(sys, *wal_host_, links_, facts_,
                                                  std::move(disk_.store), fatal);
   links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, facts_);
-  links_.planner = sys.spawn<actors::planner>(links_);
+  links_.planner = sys.spawn<actors::planner>(links_, facts_);
   auto self = describe_node(config_, advertise_, lease_->disk(), network_);
   succession_ = std::make_unique<succession_watch>(
       facts_, self->disk(), advertise_, config_.name, tls_,

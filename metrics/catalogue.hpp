@@ -204,6 +204,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(cluster_memory_allocated, "blixard_cluster_allocated_memory_bytes", gauge, none, "Memory allocated to VMs.") \
   X(cluster_disk_allocated, "blixard_cluster_allocated_disk_bytes", gauge, none, "Disk space allocated to VMs.") \
   X(cluster_vms, "blixard_cluster_vms", gauge, phase, "VMs of the whole cluster by phase, as this node has applied them.") \
+  X(vms_without_reserve, "blixard_vms_without_reserve", gauge, none, "VMs that would wait if their node failed, without those that are pinned or are to have one copy of their disk.") \
   /* --- vm: written by the vm actor, about this node's VMs */ \
   X(vm_local, "blixard_vm_local", gauge, phase, "VMs of this node by observed phase.") \
   X(vm_operation_duration, "blixard_vm_operation_duration_seconds", durations, operation, "Duration of an operation on a VM of this node.") \

@@ -22,7 +22,7 @@ void duties::tick(const role& r, const registration::moment& at) {
   }
   if (!r.leads) return;
   say(duty::raises_level, self.level(state, r.vouched, at), at);
-  for (auto& vm : places_.due(state, at.unix_ms, at.now_ns)) to_.place(std::move(vm));
+  if (auto vms = places_.due(state, at.unix_ms, at.now_ns); !vms.empty()) to_.place(std::move(vms));
   for (auto& command : copies_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
@@ -31,6 +31,7 @@ void duties::tick(const role& r, const registration::moment& at) {
 
 void duties::changed(const vm_update& vms) {
   for (const auto& vm : vms.list) places_.changed(vm_id{vm.id});
+  if (vms.nodes) places_.from_the_top();
 }
 
 void duties::say(duty why, slice command, const registration::moment& at) {

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <span>
+#include <vector>
 
 #include "messages/buffer.hpp"
 #include "messages/ids.hpp"
@@ -27,8 +28,8 @@ class duties {
    public:
     /// For the leader's log.
     virtual void propose(duty why, slice command) = 0;
-    /// The planner is to find a node for it.
-    virtual void place(place_vm&& vm) = 0;
+    /// The planner is to find nodes for them, in this order.
+    virtual void place(std::vector<place_vm>&& vms) = 0;
 
    protected:
     ~listener() = default;

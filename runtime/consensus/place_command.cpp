@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/vm_copies.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -48,6 +49,19 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
   place.set_vm(vm.id());
   place.set_generation(vm.generation());
   *place.mutable_decision() = kept(decision);
+  return out;
+}
+
+std::vector<pb::Command> place_commands(const state::inventory& in,
+                                        std::span<const place_vm> wanted) {
+  std::vector<pb::Command> out;
+  for (const auto& one : wanted) {
+    const auto& vm = *one.vm;
+    const auto homes = state::homes_of(vm, in);
+    const auto found = state::plan(in, vm.outgrown() ? as_it_runs_here(vm).spec() : vm.spec(),
+                                   as_kept(state::gave_up(vm), homes, state::seat_of(vm)));
+    if (auto command = place_command(in, one, found)) out.push_back(*command);
+  }
   return out;
 }
 

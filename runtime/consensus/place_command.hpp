@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/consensus/envelopes.hpp"
@@ -27,5 +28,9 @@ namespace blixard::consensus {
 [[nodiscard]] std::optional<pb::Command> place_command(const state::inventory& in,
                                                        const place_vm& wanted,
                                                        const pb::Decision& decision);
+
+/// The same for several VMs, in their order.
+[[nodiscard]] std::vector<pb::Command> place_commands(const state::inventory& in,
+                                                      std::span<const place_vm> wanted);
 
 }  // namespace blixard::consensus

@@ -10,8 +10,8 @@ std::vector<place_vm> place_requests::due(const state::machine& m, std::int64_t 
                                           std::uint64_t now_ns) {
   std::vector<place_vm> out;
   const auto version = m.inventory()->version;
-  auto waiting = m.pending_vms(last_, per_tick);
-  last_ = waiting.size() < per_tick ? vm_id{} : vm_id{waiting.back()->id()};
+  auto waiting = m.pending_vms(last_.get(), per_tick);
+  last_ = waiting.size() < per_tick ? nullptr : waiting.back();
   for (auto& vm : waiting) {
     auto& before = asked_[vm_id{vm->id()}];
     if (before.seen_ns == 0) before.seen_ns = now_ns;

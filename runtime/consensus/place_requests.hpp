@@ -1,11 +1,12 @@
 // VMs that have no node yet, on the leader: for which of them a place is looked for now.
 //
 // One that was asked for is not asked for again before something has changed, or its pause after a
-// failure is over. So many at a time, in turns: VMs that fit nowhere do not stand before those that
-// do.
+// failure is over. So many at a time, the highest priority first, in turns: VMs that fit nowhere do
+// not stand before those that do.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <unordered_map>
 #include <vector>
 
@@ -28,6 +29,8 @@ class place_requests {
   void ask_again() {
     for (auto& [id, r] : asked_) r.version = {};
   }
+  /// A node has come or gone: the turns begin with the first one again.
+  void from_the_top() noexcept { last_ = nullptr; }
   void clear() { asked_.clear(); }
 
  private:
@@ -37,7 +40,7 @@ class place_requests {
     std::uint64_t seen_ns = 0;  // first here, by the monotonic clock
   };
   std::unordered_map<vm_id, request> asked_;
-  vm_id last_;  // where the next tick goes on
+  std::shared_ptr<const pb::Vm> last_;  // behind which the next tick goes on
 };
 
 }  // namespace blixard::consensus

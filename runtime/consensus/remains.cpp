@@ -90,8 +90,8 @@ class rehearsal {
 
   void place_all() {
     constexpr std::size_t at_once = 256;
-    for (vm_id last;;) {
-      const auto waiting = machine_.pending_vms(last, at_once);
+    for (std::shared_ptr<const pb::Vm> last;;) {
+      const auto waiting = machine_.pending_vms(last.get(), at_once);
       for (const auto& vm : waiting) {
         pb::Command c;
         c.mutable_vm_place()->set_vm(vm->id());
@@ -99,7 +99,7 @@ class rehearsal {
         (void)apply(c);
       }
       if (waiting.size() < at_once) return;
-      last = vm_id{waiting.back()->id()};
+      last = waiting.back();
     }
   }
 

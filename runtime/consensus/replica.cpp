@@ -3,6 +3,7 @@
 #include "messages/cluster.pb.h"
 #include "runtime/base/fault.hpp"
 #include "runtime/base/planted.hpp"
+#include "runtime/consensus/start_order.hpp"
 #include "runtime/state/inventory.hpp"
 
 namespace blixard::consensus {
@@ -18,7 +19,10 @@ replica::replica(listener& to, state::machine m, std::shared_ptr<const pb::Node>
       machine_(std::move(m)),
       self_(self->id()),
       longest_lease_ns_(p.longest_lease_ns),
-      registration_(std::move(self), p) {}
+      registration_(std::move(self), p),
+      start_order_(std::make_unique<start_order>()) {}
+
+replica::~replica() = default;
 
 // ---------------------------------------------------------------- entries
 

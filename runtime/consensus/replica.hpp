@@ -21,6 +21,8 @@
 
 namespace blixard::consensus {
 
+class start_order;
+
 class replica {
  public:
   /// The rest of the node. What is called for one batch, in this order:
@@ -55,6 +57,7 @@ class replica {
   /// `self`: as registration's.
   replica(listener& to, state::machine m, std::shared_ptr<const pb::Node> self,
           registration::pace p);
+  ~replica();
 
   [[nodiscard]] const state::machine& state() const noexcept { return machine_; }
   /// Of the entry that was applied last.
@@ -88,6 +91,7 @@ class replica {
   const node_id self_;
   const std::uint64_t longest_lease_ns_;
   consensus::registration registration_;
+  const std::unique_ptr<start_order> start_order_;
   state::applied_result result_;
   /// What came while a snapshot was being loaded, in order.
   std::vector<std::variant<committed, snapshot>> behind_;

@@ -49,6 +49,7 @@ struct node_sight {
   bool recovering = false;
   bool disk_full = false;  // as it says itself, maybe without a disk that takes it
   bool cut_off = false;
+  bool votes = false;
 };
 /// Null: nobody looks.
 using eyes = std::function<node_sight(node_id)>;

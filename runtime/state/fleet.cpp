@@ -205,6 +205,11 @@ void fleet::put_vm(pb::Vm vm) {
   moved(!same_place || !same_needs);
 }
 
+void fleet::count_as(const pb::Vm& old, const pb::Vm& now) {
+  charge(old, sign::minus);
+  charge(now, sign::plus);
+}
+
 void fleet::index(const pb::Vm* old, const pb::Vm* now) {
   std::apply([&](auto&... each) { (each.update(old, now), ...); }, indexes_);
 }

@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "messages/cluster.pb.h"
@@ -111,6 +112,13 @@ struct fleet_copy {
 
 class fleet {
  public:
+  fleet() = default;
+  /// Those nodes with what is taken of them, and no VMs: to try something out with put_node() and
+  /// count_as() (rehearsal.hpp).
+  explicit fleet(state::inventory nodes) : inventory_(std::move(nodes)) {}
+  /// Nodes count a VM as `now` that they have counted as `old`.
+  void count_as(const pb::Vm& old, const pb::Vm& now);
+
   /// Changes from here on belong to the entry `index` and are noted in `out` (ids may repeat).
   void begin(log_index index, changes* out) noexcept {
     index_ = index;

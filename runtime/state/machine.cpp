@@ -403,12 +403,12 @@ std::vector<std::shared_ptr<const pb::NamedDisk>> machine::disks_after(const std
   return out;
 }
 
-std::vector<std::shared_ptr<const pb::Vm>> machine::pending_vms(vm_id after,
+std::vector<std::shared_ptr<const pb::Vm>> machine::pending_vms(const pb::Vm* after,
                                                                 std::size_t max) const {
   const auto& pending = t_->vms_and_nodes.by<seat_index>().pending();
   std::vector<vm_ptr> out;
-  for (auto it = pending.upper_bound(after); it != pending.end() && out.size() < max; ++it)
-    out.push_back(t_->vms_and_nodes.vm(*it));
+  auto it = after == nullptr ? pending.begin() : pending.upper_bound(place_in_line::of(*after));
+  for (; it != pending.end() && out.size() < max; ++it) out.push_back(t_->vms_and_nodes.vm(it->id));
   return out;
 }
 

@@ -174,11 +174,12 @@ class machine {
                                                  std::string_view name) const;
   /// The VMs assigned to a node, by id. O(result).
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> vms_on(node_id node) const;
-  /// The VMs that wait for a node (phase pending) with ids above `after`, by id, at most `max`.
   /// VMs by id from the one after `after` on, whatever their phase, at most `max`.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> vms_after(vm_id after,
                                                                      std::size_t max) const;
-  [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> pending_vms(vm_id after,
+  /// The VMs that wait for a node (phase pending), the highest priority first, then by id: at most
+  /// `max` of those behind `after`, or from the first on where that is null.
+  [[nodiscard]] std::vector<std::shared_ptr<const pb::Vm>> pending_vms(const pb::Vm* after,
                                                                        std::size_t max) const;
   /// A disk that no VM has, or null.
   [[nodiscard]] std::shared_ptr<const pb::NamedDisk> disk(const std::string& key) const;

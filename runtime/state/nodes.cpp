@@ -208,8 +208,8 @@ bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
 
 void node_commands::give_back_vms(node_id node) {
   std::vector<vm_ptr> left;
-  for (const vm_id id : vms_and_nodes.by<seat_index>().pending()) {
-    auto vm = vms_and_nodes.vm(id);
+  for (const auto& next : vms_and_nodes.by<seat_index>().pending()) {
+    auto vm = vms_and_nodes.vm(next.id);
     const auto& was = vm->left_behind();
     const bool is_as_it_was = node_id{was.node()} == node && was.generation() == vm->generation();
     if (is_as_it_was && !is_unsure_of_copies(*vm)) left.push_back(std::move(vm));

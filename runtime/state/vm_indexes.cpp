@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "runtime/base/planted.hpp"
 #include "runtime/state/fleet.hpp"
 
 namespace blixard::state {
@@ -43,16 +44,18 @@ std::vector<std::string> attached_to(const pb::Vm* vm) {
 
 }  // namespace
 
+place_in_line place_in_line::of(const pb::Vm& vm) noexcept {
+  return {planted(bug::placed_by_id) ? 0 : -std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
+}
+
 void seat_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto node_of = [](const pb::Vm* vm) { return node_id{vm == nullptr ? 0 : vm->node()}; };
   if (const auto before = node_of(old), after = node_of(now); before != after) {
     if (before) by_node_[before].erase(vm_id{old->id()});
     if (after) by_node_[after].insert(vm_id{now->id()});
   }
-  const bool waited = old != nullptr && is_pending(*old);
-  const bool waits = now != nullptr && is_pending(*now);
-  if (waited && !waits) pending_.erase(vm_id{old->id()});
-  if (!waited && waits) pending_.insert(vm_id{now->id()});
+  if (old != nullptr && is_pending(*old)) pending_.erase(place_in_line::of(*old));
+  if (now != nullptr && is_pending(*now)) pending_.insert(place_in_line::of(*now));
 }
 
 const std::set<vm_id>& seat_index::on(node_id node) const { return all_of(by_node_, node); }

@@ -4,6 +4,8 @@
 // to gets an index here, and a place in the list at the end.
 #pragma once
 
+#include <compare>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <set>
@@ -18,6 +20,15 @@
 
 namespace blixard::state {
 
+/// Where a VM stands among those that want a node: the highest priority first, then the oldest.
+struct place_in_line {
+  std::int64_t rank = 0;
+  vm_id id;
+
+  [[nodiscard]] static place_in_line of(const pb::Vm& vm) noexcept;
+  friend auto operator<=>(const place_in_line&, const place_in_line&) = default;
+};
+
 /// Where VMs are assigned, and which wait for a node.
 class seat_index {
  public:
@@ -26,11 +37,11 @@ class seat_index {
 
   /// Ids, ascending.
   [[nodiscard]] const std::set<vm_id>& on(node_id node) const;
-  [[nodiscard]] const std::set<vm_id>& pending() const noexcept { return pending_; }
+  [[nodiscard]] const std::set<place_in_line>& pending() const noexcept { return pending_; }
 
  private:
   std::unordered_map<node_id, std::set<vm_id>> by_node_;
-  std::set<vm_id> pending_;
+  std::set<place_in_line> pending_;
 };
 
 /// Who has which disk. No VM: nobody.

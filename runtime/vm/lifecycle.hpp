@@ -52,6 +52,7 @@ struct desired_state {
   bool force = false;                 // stop without asking the guest
   std::uint64_t stop_timeout_ms = 0;  // between asking and killing; 0: the node's default
   restart_policy policy;
+  std::string waits_for = {};  // a VM that starts before it, and does not run yet; empty: none
 };
 
 enum class condition : std::uint8_t {
@@ -86,7 +87,8 @@ struct lifecycle_limits {
   std::uint64_t boot_deadline_ms = 120'000;
   std::uint64_t press_every_ms = 5'000;
   std::uint64_t go_on_every_ms = 5'000;
-  std::uint64_t host_stop_ms = 10'000;  // a daemon that was told to end, too, is gone by then
+  std::uint64_t host_stop_ms = 10'000;   // a daemon that was told to end, too, is gone by then
+  std::uint64_t waits_for_ms = 300'000;  // for other VMs, before it starts all the same
 };
 
 /// How a VM ended.
@@ -161,6 +163,7 @@ class lifecycle {
   void settle(std::uint64_t now_ms);
   bool step(std::uint64_t now_ms);
   bool step_absent(std::uint64_t now_ms);
+  [[nodiscard]] bool waits_its_turn(std::uint64_t now_ms);
   bool step_up(std::uint64_t now_ms);
   bool step_stalled(std::uint64_t now_ms);
   bool step_stopping(std::uint64_t now_ms);
@@ -203,6 +206,7 @@ class lifecycle {
   std::uint64_t honoured_ = 0;
   std::uint64_t up_since_ms_ = 0;
   std::uint64_t crashes_ = 0;
+  std::optional<std::uint64_t> turn_ms_;  // while absent: then it waits for no other VM any more
   std::optional<std::uint64_t> deadline_;
   std::vector<action> actions_;
 };

@@ -146,6 +146,8 @@ std::string of_run(const voice& v, const reason& why, const std::string& cause) 
       return with("finished");
     case reason::WAITS_FOR_LEASE:
       return "waiting for this node's lease";
+    case reason::STARTS_AFTER:
+      return "waiting until VM " + quote(name_of(why, 0)) + " runs";
     case reason::LEASE_ENDED:
       return "stopped because its node's lease expired and no leader renewed it; it starts again "
              "when the node has a new lease";

@@ -55,6 +55,14 @@ struct cached : surroundings {
     caf::anon_send(to.cache, plan_found{job, job->run()});
     run();
   }
+  void use_the_planner() {
+    caf::anon_send_exit(to.planner, caf::exit_reason::user_shutdown);
+    to.planner = system.spawn<planner>(to, facts);
+  }
+  void place(place_vm vm) {
+    caf::anon_send(to.planner, places_wanted{{std::move(vm)}, machine.inventory()});
+    run();
+  }
   /// What was proposed, in order.
   std::vector<std::pair<origin, pb::Command>> proposed() const {
     std::vector<std::pair<origin, pb::Command>> out;
@@ -146,8 +154,9 @@ TEST(cache_actor, a_new_inventory_is_planned_anew_while_the_old_plan_is_under_wa
   EXPECT_EQ(all[1].second.vm_create().decision().node(), 1U) << "apply checks it again";
 }
 
-TEST(cache_actor, a_vm_in_its_back_off_is_not_placed) {
+TEST(planner_actor, a_vm_in_its_back_off_is_not_placed) {
   cached c;
+  c.use_the_planner();
   auto vm = std::make_shared<pb::Vm>();
   vm->set_id(1);
   vm->mutable_spec()->set_name("web");
@@ -155,35 +164,30 @@ TEST(cache_actor, a_vm_in_its_back_off_is_not_placed) {
   vm->add_gave_up(1);
   vm->add_gave_up(2);
   vm->set_retry_ms(INT64_MAX);
-  caf::anon_send(c.to.cache, place_vm{vm});
-  c.run();
-  c.finish(0);
+  c.place({vm});
   EXPECT_TRUE(c.proposed().empty());
   auto later = std::make_shared<pb::Vm>(*vm);
   later->set_retry_ms(1);
-  caf::anon_send(c.to.cache, place_vm{later, 1});
-  c.run();
+  c.place({later, 1});
   ASSERT_EQ(c.proposed().size(), 1U);
   EXPECT_EQ(c.proposed()[0].second.vm_place().decision().node(), 1U);
 }
 
-TEST(cache_actor, a_refusal_that_the_vm_shows_already_is_not_proposed_again) {
+TEST(planner_actor, a_refusal_that_the_vm_shows_already_is_not_proposed_again) {
   cached c;
+  c.use_the_planner();
   auto vm = std::make_shared<pb::Vm>();
   vm->set_id(1);
   vm->mutable_spec()->set_name("web");
   vm->mutable_spec()->set_vcpus(100);
   state::fill_defaults(*vm->mutable_spec());
-  caf::anon_send(c.to.cache, place_vm{vm});
-  c.run();
-  c.finish(0);
+  c.place({vm});
   ASSERT_EQ(c.proposed().size(), 1U);
   auto told = std::make_shared<pb::Vm>(*vm);
   const auto refusal = state::plan(*c.machine.inventory(), vm->spec());  // as apply writes it down
   *told->mutable_rejected() = refusal.rejected();
   *told->mutable_fixes() = refusal.fixes();
-  caf::anon_send(c.to.cache, place_vm{told});
-  c.run();
+  c.place({told});
   EXPECT_EQ(c.proposed().size(), 1U);
 }
 
@@ -243,8 +247,7 @@ TEST(cache_actor, what_is_no_create_is_refused) {
 
 TEST(planner_actor, sends_back_what_it_found) {
   cached c;
-  caf::anon_send_exit(c.to.planner, caf::exit_reason::user_shutdown);
-  c.to.planner = c.system.spawn<planner>(c.to);
+  c.use_the_planner();
   c.create("web", 5);
   ASSERT_EQ(c.proposed().size(), 1U);
   EXPECT_EQ(c.proposed()[0].second.vm_create().decision().node(), 1U);

@@ -141,7 +141,8 @@ class planner_stub final : public planner_actor::base {
  public:
   planner_stub(caf::actor_config& c, record& r) : planner_actor::base(c), r_(r) {}
   behavior_type make_behavior() override {
-    return {[this](const plan_wanted& m) { r_.jobs.push_back(m.job); }, [](const heartbeat&) {}};
+    return {[this](const plan_wanted& m) { r_.jobs.push_back(m.job); }, [](const places_wanted&) {},
+            [](const reserve_wanted&) {}, [](look_atom) {}, [](const heartbeat&) {}};
   }
 
  private:

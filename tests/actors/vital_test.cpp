@@ -32,7 +32,7 @@ TEST(vital, an_actor_whose_handler_throws_ends_the_process_and_is_named) {
 
 TEST(vital, a_heartbeat_passes_through_the_mailbox) {
   surroundings s;
-  s.to.planner = s.system.spawn<planner>(s.to);
+  s.to.planner = s.system.spawn<planner>(s.to, s.facts);
   std::atomic<std::uint64_t> last{0};
   caf::anon_send(s.to.planner, heartbeat{&last});
   EXPECT_EQ(last, 0U) << "nobody has worked yet";

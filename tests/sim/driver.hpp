@@ -171,7 +171,7 @@ class driver final : private consensus::surroundings,
 
   // consensus::duties::listener, driver_state.cpp
   void propose(consensus::duty why, slice command) override;
-  void place(consensus::place_vm&& vm) override;
+  void place(std::vector<consensus::place_vm>&& vms) override;
 
   // driver_vms.cpp: VMs, their lease, those with disks
   void run_vms();

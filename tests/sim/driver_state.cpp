@@ -241,14 +241,16 @@ std::uint64_t driver::any_ready_node() {
 }
 
 /// The planner's part.
-void driver::place(consensus::place_vm&& vm) {
-  const auto node = any_ready_node();
-  if (node == 0) return;
-  pb::Command c;
-  c.mutable_vm_place()->set_vm(vm.vm->id());
-  c.mutable_vm_place()->set_generation(vm.vm->generation());
-  c.mutable_vm_place()->mutable_decision()->set_node(node);
-  propose_own(bytes_of(c));
+void driver::place(std::vector<consensus::place_vm>&& vms) {
+  for (const auto& wanted : vms) {
+    const auto node = any_ready_node();
+    if (node == 0) return;
+    pb::Command c;
+    c.mutable_vm_place()->set_vm(wanted.vm->id());
+    c.mutable_vm_place()->set_generation(wanted.vm->generation());
+    c.mutable_vm_place()->mutable_decision()->set_node(node);
+    propose_own(bytes_of(c));
+  }
 }
 
 void driver::send_own(const slice& command) {

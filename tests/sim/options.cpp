@@ -64,8 +64,14 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"tasks", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
-    "none",        "retry_without_session", "empty_disk_votes",      "removed_id_is_new",
-    "end_unheard", "absent_know_all",       "own_commands_unsigned", "task_begun_twice",
+    "none",
+    "retry_without_session",
+    "empty_disk_votes",
+    "removed_id_is_new",
+    "end_unheard",
+    "absent_know_all",
+    "own_commands_unsigned",
+    "task_begun_twice",
     "image_without_task",
 };
 
@@ -107,6 +113,8 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "other_disk_takes_over",
     "lease_beside_strangers",
     "stay_keeps_its_number",
+    "placed_by_id",
+    "room_given_twice",
     "chunk_of_another",
     "chunk_behind_a_gap",
     "incoming_unchecked",

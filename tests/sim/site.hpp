@@ -200,7 +200,9 @@ struct settings {
   bool ranks = false;            // of elections, by id
   bool adaptive_window = false;  // the core is shown the time
   bool rights = false;           // rights.cpp
-  ppm tasks = 0;                 // driver_tasks.cpp
+  /// failover.cpp: no owner creates or deletes VMs, and the product's planner places them.
+  bool as_foreseen = false;
+  ppm tasks = 0;  // driver_tasks.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

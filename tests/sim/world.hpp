@@ -302,6 +302,10 @@ class world final : public host {
     return std::ranges::find(comeback_.apart, id) != comeback_.apart.end();
   }
 
+  // failover.cpp
+  struct failover;
+  void expect_foreseen_failure();
+
   // ending.cpp
   void end();
   void heal();

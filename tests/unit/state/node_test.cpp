@@ -151,12 +151,12 @@ TEST(node, down_frees_its_vms_by_what_is_wanted_of_them) {
   EXPECT_EQ(f.vm("nap").desired(), pb::DESIRED_PAUSED);
   EXPECT_EQ(f.node(1).allocated().vcpus(), 0);
   std::vector<std::string> waiting;
-  for (const auto& vm : f.sm.pending_vms(vm_id{}, 10)) waiting.push_back(vm->spec().name());
+  for (const auto& vm : f.sm.pending_vms(nullptr, 10)) waiting.push_back(vm->spec().name());
   EXPECT_THAT(waiting, ElementsAre("run", "nap"));
-  EXPECT_EQ(f.sm.pending_vms(vm_id{}, 1).size(), 1);
-  const vm_id first{f.vm("run").id()};
-  ASSERT_EQ(f.sm.pending_vms(first, 10).size(), 1) << "the rest, for a planner that takes turns";
-  EXPECT_EQ(f.sm.pending_vms(first, 10).front()->spec().name(), "nap");
+  EXPECT_EQ(f.sm.pending_vms(nullptr, 1).size(), 1);
+  const pb::Vm first = f.vm("run");
+  ASSERT_EQ(f.sm.pending_vms(&first, 10).size(), 1) << "the rest, for a planner that takes turns";
+  EXPECT_EQ(f.sm.pending_vms(&first, 10).front()->spec().name(), "nap");
 }
 
 TEST(node, a_report_from_before_the_node_went_down_is_stale) {

@@ -410,9 +410,9 @@ TEST_F(vms, a_vm_that_is_given_up_waits_for_another_node) {
   EXPECT_EQ(vm.generation(), 2);
   EXPECT_THAT(vm.reason(), HasSubstr("no kernel"));
   EXPECT_EQ(f.node(1).allocated().vcpus(), 0);
-  ASSERT_EQ(f.sm.pending_vms(vm_id{}, 10).size(), 1);
+  ASSERT_EQ(f.sm.pending_vms(nullptr, 10).size(), 1);
   EXPECT_EQ(f.place(vm.id(), 2, 0).vm().node(), 2) << "not the one that failed";
-  EXPECT_TRUE(f.sm.pending_vms(vm_id{}, 10).empty());
+  EXPECT_TRUE(f.sm.pending_vms(nullptr, 10).empty());
 }
 
 /// What a back-off of 5 s up to 300 s says when node after node gives a VM up.
