@@ -215,6 +215,9 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_adopted, "blixard_vm_adopted_total", counter, none, "Running VMs that this process found when it started, and took over.") \
   X(vm_lease_kills, "blixard_vm_lease_kills_total", counter, none, "VMs of this node that were killed because its lease ran out.") \
   X(vm_qmp_timeouts, "blixard_vm_qmp_timeouts_total", counter, none, "Commands to QEMU that were not answered in time.") \
+  X(vm_verifications, "blixard_vm_verifications_total", counter, none, "Comparisons of the copies of a VM's disks that ended on this node.") \
+  X(vm_copies_differing, "blixard_vm_copies_differing", gauge, none, "VMs of this node whose last comparison found blocks that differ or cannot be read, and did not repair them.") \
+  X(vm_trash, "blixard_vm_trash_bytes", gauge, none, "Space that the files of deleted VMs take on this node while they can be taken back.") \
   X(vm_lease_remaining, "blixard_vm_lease_remaining_seconds", gauge, none, "Time for which this node may still run VMs; negative when the lease has expired.") \
   /* --- process and build: read at the scrape */ \
   X(process_cpu, "process_cpu_seconds_total", counter, none, "User and system CPU time of the process.") \

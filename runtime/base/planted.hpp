@@ -87,8 +87,10 @@ enum class bug : std::uint8_t {
   // VMs' disks
   disk_binds_nobody,     // a VM goes to any node, wherever its disk is
   lost_disk_comes_back,  // a disk that its owner gave up keeps its id, and is taken for the new one
+  trash_keeps_nothing,   // the files of a VM that goes to the trash are removed all the same
+  trash_outlives_files,  // a VM whose files were removed stays in the trash
 };
-inline constexpr int bug_count = static_cast<int>(bug::lost_disk_comes_back) + 1;
+inline constexpr int bug_count = static_cast<int>(bug::trash_outlives_files) + 1;
 
 #ifdef BLIXARD_PLANTED_BUGS
 inline constexpr bool bugs_can_be_planted = true;

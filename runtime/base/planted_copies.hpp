@@ -39,6 +39,10 @@ enum class copies_bug : std::uint8_t {
   killed_is_closed,     // an end counts as orderly, whatever it was
   not_stamped,          // changes are decided without new stamps
   rests_while_it_runs,  // disks are closed for others to be added while the guest writes
+  // Comparing copies
+  verified_while_it_runs,  // what differs while the guest writes is a difference
+  verified_while_late,     // ... while a late copy has yet to get it
+  verify_repairs,          // differences are overwritten though nobody asked for it
   // The cluster
   any_generation,          // a change is accepted whatever it was about
   open_keeps_copies,       // a start after an unclean end leaves the other copies in sync

@@ -28,11 +28,24 @@ struct decision {
   bool open = false;             // a guest may have written since
   std::uint64_t opener = 0;      // whose: pb::Vm.disks_opener
   std::vector<copy> copies;      // the writer's own among them
+  std::uint64_t verify = 0;      // pb::Verifying.id of the comparison that is asked for; 0: none
+  node_id repair_from;           // pb::Verifying.repair_from
   friend bool operator==(const decision&, const decision&) = default;
 };
 
 /// As pb::CopiesChange.What.
-enum class change : std::uint8_t { progress, open, close, out, rewrite, in_sync, refit };
+enum class change : std::uint8_t { progress, open, close, out, rewrite, in_sync, refit, verify };
+
+/// What a comparison has found of one copy, in ranges: pb::Verified.Copy.
+struct finding {
+  node_id node;
+  std::uint64_t differing = 0;
+  bool more = false;
+  std::uint64_t first = 0;
+  std::uint64_t unreadable = 0;
+  bool repaired = false;
+  friend bool operator==(const finding&, const finding&) = default;
+};
 
 /// It stands until a decision fulfils it or makes it pointless; whoever carries it to the cluster
 /// may repeat it, and lose it.
@@ -45,6 +58,10 @@ struct wish {
   std::vector<node_id> stamped;  // whose files have the stamp generation + 1: pb::CopiesChange
   std::uint32_t disks = 0;       // that the guest has; 0: not said
   std::uint64_t differed = 0;    // of in_sync: ranges that were others there, in a whole file
+  // Of verify:
+  std::uint64_t verify = 0;      // decision::verify
+  std::uint64_t unreadable = 0;  // ranges of the writer's own file
+  std::vector<finding> found;    // none: it goes on, at `percent`
   friend bool operator==(const wish&, const wish&) = default;
 };
 

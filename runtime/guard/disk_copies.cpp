@@ -12,7 +12,7 @@ using copies::copy_state;
 using nlohmann::json;
 
 constexpr std::array change_names{"progress", "open",    "close", "out",
-                                  "rewrite",  "in_sync", "refit"};
+                                  "rewrite",  "in_sync", "refit", "verify"};
 constexpr std::array state_names{"in_sync", "out", "rewritten"};
 
 template <class Enum, std::size_t N>

@@ -103,6 +103,7 @@ tl::expected<void, error> carry_out(pb::Vm& vm, const pb::CopiesChange& change,
     case pb::CopiesChange::REFIT:
       return refit(vm);
     case pb::CopiesChange::PROGRESS:
+    case pb::CopiesChange::VERIFY:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

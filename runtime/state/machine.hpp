@@ -33,6 +33,7 @@
 namespace blixard::pb {
 class Answer;
 class Command;
+class DeletedVm;
 class NamedDisk;
 class Node;
 class Query;
@@ -186,6 +187,9 @@ class machine {
   /// Disks that no VM has, by key (pb::NamedDisk) from the one after `after` on, at most `max`.
   [[nodiscard]] std::vector<std::shared_ptr<const pb::NamedDisk>> disks_after(
       const std::string& after, std::size_t max) const;
+  /// The same of VMs in the trash (trash.hpp).
+  [[nodiscard]] std::vector<std::shared_ptr<const pb::DeletedVm>> trash_after(
+      const std::string& after, std::size_t max) const;
   /// A node as registered, or null; `allocated` is not set (see inventory()).
   [[nodiscard]] std::shared_ptr<const pb::Node> node(node_id id) const;
 
@@ -198,6 +202,8 @@ class machine {
   /// (messages/failover.hpp); 0: limits::lease_duration.
   [[nodiscard]] std::uint32_t failover_after_seconds() const;
   [[nodiscard]] std::uint32_t usual_lease_seconds() const;
+  /// Between two comparisons of a VM's copies (verify.hpp); 0: only where somebody asks.
+  [[nodiscard]] std::uint32_t verify_every_seconds() const;
 
   struct sizes {
     std::size_t keys = 0;

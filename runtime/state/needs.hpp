@@ -36,6 +36,8 @@ void vm_set(const tables& t, const pb::Command& c, judge& j);
 void image_add(const tables& t, const pb::Command& c, judge& j);
 void image_delete(const tables& t, const pb::Command& c, judge& j);
 void rule_delete(const tables& t, const pb::Command& c, judge& j);
+/// Who takes back what somebody else has deleted needs what `vm create` of it takes.
+void vm_undelete(const tables& t, const pb::Command& c, judge& j);
 
 // ---------------------------------------------------------------- queries
 

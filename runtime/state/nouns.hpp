@@ -19,6 +19,7 @@ const noun& rule_noun();
 const noun& access_noun();
 const noun& token_noun();
 const noun& host_noun();
+const noun& trash_noun();
 const noun& task_noun();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
@@ -30,6 +31,7 @@ using access_table = named_table<pb::Access, &pb::Access::name, access_noun>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_noun>;
 using authority_table = named_table<pb::Authority, &pb::Authority::name, host_noun>;
 using task_table = named_table<pb::Task, &pb::Task::key, task_noun>;
+using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_noun>;
 
 using all_tables = std::tuple<  //
     key_table,                  //
@@ -43,6 +45,7 @@ using all_tables = std::tuple<  //
     access_table,               //
     token_table,                //
     task_table,                 //
+    trash_table,                //
     authority_table>;
 
 /// What hosts carry out beside VMs and nodes: each has a copy of these tables, a new one whenever

@@ -49,12 +49,32 @@ namespace blixard::vm {
 /// no VM has.
 using disk_copies = std::map<vm_id, std::set<std::string>>;
 
+/// What stays here of a deleted VM, which may be taken back: pb::TrashedFiles, with ids in text.
+struct trashed_files {
+  std::string key;
+  vm_id vm;
+  std::vector<std::string> disks;
+  std::string folder;  // the id of vms/ID; empty: that does not stay
+  std::vector<std::string> needed;
+  friend bool operator==(const trashed_files&, const trashed_files&) = default;
+};
+/// What was found of them.
+struct trash_seen {
+  std::string key;
+  bool whole = false;  // all that is needed
+  std::uint64_t bytes = 0;
+  friend bool operator==(const trash_seen&, const trash_seen&) = default;
+};
+
 /// What a node has set aside: files of VMs that are not assigned to it, but for copies.
 struct kept_files {
   /// Disks first, then by size, at most limits::kept_files_max.
   std::vector<pb::KeptFiles> list;
   /// Of the ids that are to be removed, those of which nothing is here any more, whatever happens.
   std::vector<std::string> removed;
+  std::vector<trash_seen> trash;
+  /// The file system is nearly full, and nothing is being deleted that would change it.
+  bool needs_room = false;
 };
 
 /// A disk that outlives VMs, and that this one has for now.
@@ -90,6 +110,8 @@ struct vm_files {
   std::vector<std::string> given_up;    // what its owner gave up, to go when it is deleted
   std::vector<disk_base> bases;         // of those that begin as images
   bool keeps_disks = false;             // they stay when it is deleted
+  bool keeps_folder = false;            // so does its work folder, without its secrets
+  bool goes_to_trash = false;           // so does what its owner gave up
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
 
@@ -115,6 +137,8 @@ class vm_store {
   /// The copies that are here; then those of one VM. They are not set aside.
   void copies_are(disk_copies all);
   void copies_are(vm_id id, std::set<std::string> disks);
+  /// Nor is what waits for `vm undelete`: that is looked at again and again.
+  void trash_is(std::vector<trashed_files> all);
 
   [[nodiscard]] std::string directory_of(vm_id id) const;
   /// vms/ID of this VM, made where there is none, and locked: nothing of it lives. What another VM
@@ -174,6 +198,8 @@ class vm_store {
   void discard_kept(const folder& one);
   void drop_names(const folder& disk) const;
   void list();
+  void look_at_trash(kept_files& into);
+  void look_at_trash_again();
   void publish(std::shared_ptr<kept_files> now, std::string set_aside);
   [[nodiscard]] std::vector<std::string> to_remove() const;
   [[nodiscard]] std::set<std::string> copies() const;
@@ -192,13 +218,15 @@ class vm_store {
   bool settled_ = false;
   std::map<vm_id, std::set<std::string>> held_;  // ids in use; none: whatever has its number
   disk_copies copies_;
+  std::vector<trashed_files> trash_;
   std::vector<std::string> to_remove_;  // ids in bytes
   std::set<std::string> deleted_;       // ids of what owners of deleted VMs had given up
   std::shared_ptr<const kept_files> kept_;
 
   // The thread's.
-  std::map<std::string, std::uint64_t> sizes_;  // of kept folders, which do not change
-  std::optional<std::string> set_aside_;        // the file's text, once it was written
+  std::map<std::string, std::uint64_t> sizes_;        // of kept folders, which do not change
+  std::optional<std::string> set_aside_;              // the file's text, once it was written
+  std::map<std::string, std::uint64_t> trash_sizes_;  // by key
 };
 
 }  // namespace blixard::vm

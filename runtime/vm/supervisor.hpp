@@ -162,6 +162,8 @@ class supervisor {
   /// thread; takes a short lock.
   void copies_are(disk_copies all);
   void copies_are(vm_id id, std::set<std::string> disks);
+  /// What is here of VMs in the trash, oldest first. Any thread; takes a short lock.
+  void trash_is(std::vector<trashed_files> all);
   /// What this node has set aside of VMs that are elsewhere, and which removals are done. It is
   /// looked for in the background after retain(), and again after each change: another pointer
   /// means that something has changed. Null: not known yet. Any thread; takes a short lock.

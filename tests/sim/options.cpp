@@ -135,6 +135,8 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "removal_told_by_one",
     "disk_binds_nobody",
     "lost_disk_comes_back",
+    "trash_keeps_nothing",
+    "trash_outlives_files",
 };
 
 constexpr std::array<std::string_view, founding_bug_count> founding_bugs{
