@@ -207,6 +207,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vms_without_reserve, "blixard_vms_without_reserve", gauge, none, "VMs that would wait if their node failed, without those that are pinned or are to have one copy of their disk.") \
   /* --- vm: written by the vm actor, about this node's VMs */ \
   X(vm_local, "blixard_vm_local", gauge, phase, "VMs of this node by observed phase.") \
+  X(vm_unwell, "blixard_vm_local_unwell", gauge, none, "VMs of this node that have failed their health check, and have not passed it since.") \
   X(vm_operation_duration, "blixard_vm_operation_duration_seconds", durations, operation, "Duration of an operation on a VM of this node.") \
   X(vm_operation_failures, "blixard_vm_operation_failures_total", counter, operation, "Operations on VMs of this node that failed.") \
   X(vm_starts, "blixard_vm_starts_total", counter, none, "Attempts to start a VM on this node.") \

@@ -5,116 +5,220 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <iterator>
 #include <nlohmann/json.hpp>
-#include <string>
 
 #include "runtime/guard/record.hpp"
 
 namespace blixard::vm {
-
-std::optional<guest_agent> guest_agent::connect(const std::string& directory) {
-  auto fd = connect_unix(directory, name_of::agent);
-  if (!fd) return std::nullopt;
-  return guest_agent{std::move(*fd)};
-}
-
-/// Answers have no numbers. What is said to an earlier question comes before the number that
-/// `guest-sync` gives back.
-void guest_agent::ask(std::string_view command, std::uint64_t now_ms, std::string_view arguments) {
-  asked_ms_ = now_ms;
-  heard_ = false;
-  answer_.reset();
-  question_ = std::max(question_ + 1, now_ms);  // another one than that of an earlier connection
-  const auto lines = R"({"execute":"guest-sync","arguments":{"id":)" + std::to_string(question_) +
-                     "}}\n" + R"({"execute":")" + std::string{command} + '"' +
-                     (arguments.empty() ? "" : R"(,"arguments":)" + std::string{arguments}) + "}\n";
-  if (fd_) ::send(fd_.get(), lines.data(), lines.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-}
-
-void guest_agent::listen() {
-  std::array<char, 4096> block{};
-  // A guest that talks without end is heard again the next time.
-  for (int blocks = 0; fd_ && blocks < 16; ++blocks) {
-    const ssize_t n = ::recv(fd_.get(), block.data(), block.size(), MSG_DONTWAIT);
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0 && errno == EAGAIN) return;
-    if (n <= 0) return fd_.reset();
-    for (const auto& m : parser_.feed({block.data(), static_cast<std::size_t>(n)})) {
-      if (!heard_)
-        heard_ = m.kind == qmp_kind::result && m.text == std::to_string(question_);
-      else if (!answer_ && (m.kind == qmp_kind::result || m.kind == qmp_kind::failure))
-        answer_ = m;
-    }
-  }
-}
-
-void guest_agent::freeze(std::uint64_t now_ms) { ask("guest-fsfreeze-freeze", now_ms); }
-
-std::optional<bool> guest_agent::is_frozen(std::uint64_t now_ms) {
-  listen();
-  if (!answer_) return is_overdue(now_ms) ? std::optional{false} : std::nullopt;
-  return answer_->kind == qmp_kind::result && answer_->text != "0";  // file systems
-}
-
-void guest_agent::thaw(std::uint64_t now_ms) {
-  ++thaws_;
-  ask("guest-fsfreeze-thaw", now_ms);
-}
-
-bool guest_agent::is_thawing(std::uint64_t now_ms) {
-  if (thaws_ == 0) return false;
-  listen();
-  if (answer_ || !fd_ || thaws_ == thaws_max) return false;
-  if (now_ms >= asked_ms_ + thaw_again_ms) thaw(now_ms);
-  return true;
-}
-
 namespace {
 
-/// What a guest may have and not use: how it is asked for them, and told.
-struct part {
-  const char* list;
-  const char* set;
-  const char* argument;
-  const char* id;
-};
-constexpr std::array parts{
-    part{"guest-get-vcpus", "guest-set-vcpus", "vcpus", "logical-id"},
-    part{"guest-get-memory-blocks", "guest-set-memory-blocks", "mem-blks", "phys-index"}};
+constexpr const char* thaw_command = "guest-fsfreeze-thaw";
 
-/// To use those of the list that it does not; empty: it uses all.
-std::string use_rest(const std::string& list, const part& of) {
-  using nlohmann::json;
-  const auto all = json::parse(list, nullptr, false);
-  json rest = json::array();
-  if (!all.is_array()) return {};
-  for (const auto& one : all)
-    if (one.is_object() && one.contains(of.id) && one.value("online", json{}) == false)
-      rest.push_back({{of.id, one[of.id]}, {"online", true}});
-  return rest.empty() ? std::string{} : json{{of.argument, rest}}.dump();
+std::string line_for_agent(const std::string& command, const std::string& arguments) {
+  return R"({"execute":")" + command + '"' +
+         (arguments.empty() ? "" : R"(,"arguments":)" + arguments) + "}\n";
+}
+
+agent_answer not_answered(errc code, const char* why) {
+  return tl::unexpected(make_error(code, why));
 }
 
 }  // namespace
 
-void guest_agent::use_all(std::uint64_t now_ms) {
-  taking_ = 0;
-  ask(parts[0].list, now_ms);
+// ------------------------------------------------------------------ what it says
+
+bool agent_listens(const std::string& chardevs) {
+  const auto all = nlohmann::json::parse(chardevs, nullptr, false);
+  return all.is_array() && std::any_of(all.begin(), all.end(), [](const nlohmann::json& one) {
+           return one.is_object() && one.value("label", nlohmann::json{}) == "agent" &&
+                  one.value("frontend-open", nlohmann::json{}) == true;
+         });
 }
 
-/// Lists and orders take turns.
-bool guest_agent::is_taking(std::uint64_t now_ms) {
-  listen();
-  if (!answer_) return !is_overdue(now_ms);
-  const auto& of = parts.at(taking_ / 2);
-  const auto order = taking_ % 2 == 0 && answer_->kind == qmp_kind::result
-                         ? use_rest(answer_->text, of)
-                         : std::string{};
-  taking_ = order.empty() ? (taking_ / 2 + 1) * 2 : taking_ + 1;
-  if (!order.empty())
-    ask(of.set, now_ms, order);
-  else if (taking_ / 2 < parts.size())
-    ask(parts.at(taking_ / 2).list, now_ms);
-  return taking_ / 2 < parts.size();
+bool agent_reader::keeps(char c) noexcept {
+  const bool is_quote = c == '"' && !escaped_;
+  escaped_ = c == '\\' && !escaped_;
+  if (!is_quote) return !text_bytes_ || ++*text_bytes_ <= text_max_bytes;
+  if (text_bytes_)
+    text_bytes_.reset();
+  else
+    text_bytes_ = 0;
+  return true;
+}
+
+std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
+  std::vector<qmp_message> out;
+  for (const char c : bytes) {
+    if (c == '\n') {
+      out.push_back(line_.size() < line_max_bytes ? parse_qmp(line_) : qmp_message{});
+      *this = agent_reader{};
+    } else if (keeps(c) && line_.size() < line_max_bytes) {
+      line_ += c;
+    }
+  }
+  return out;
+}
+
+// ------------------------------------------------------------------ who asks
+
+void guest_agent::ask(agent_question question, agent_handler done, std::uint64_t now_ms) {
+  if (waiting_.size() >= waiting_max)
+    return done(not_answered(errc::unavailable, "too many questions wait for the guest's agent"));
+  const auto until_ms = now_ms + question.within_ms;
+  waiting_.push_back({std::move(question), std::move(done), until_ms, false});
+  due_ms_ = now_ms;
+}
+
+void guest_agent::ask_first(agent_question question, agent_handler done, std::uint64_t now_ms) {
+  const auto until_ms = now_ms + question.within_ms;
+  waiting_.push_front({std::move(question), std::move(done), until_ms, true});
+  due_ms_ = now_ms;
+}
+
+void guest_agent::freeze(std::uint64_t now_ms) {
+  holds_ = true;
+  frozen_.reset();
+  ask_first(
+      {.command = "guest-fsfreeze-freeze"},
+      [this](const agent_answer& file_systems) { frozen_ = file_systems && *file_systems != "0"; },
+      now_ms);
+}
+
+void guest_agent::thaw(std::uint64_t now_ms) {
+  now_ms_ = now_ms;
+  holds_ = true;
+  // A freeze that still waits for its turn would come behind this.
+  std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
+  ask_thaw(thaws_max);
+}
+
+void guest_agent::ask_thaw(int tries_left) {
+  ask_first(
+      {.command = thaw_command, .within_ms = thaw_again_ms},
+      [this, tries_left](const agent_answer& a) {
+        const bool is_unheard =
+            !a && (a.error().code == errc::timeout || a.error().code == errc::unavailable);
+        holds_ = holds_ && is_unheard && tries_left > 1;
+        if (holds_) ask_thaw(tries_left - 1);
+      },
+      now_ms_);
+}
+
+void guest_agent::reset() {
+  if (std::exchange(holds_, false) && fd_) {
+    unsent_ += line_for_agent(thaw_command, {});  // nobody may be there to try again
+    write();
+  }
+  hang_up();
+  const auto gone = not_answered(errc::unavailable, "the guest has ended, or its node does");
+  const auto all = std::exchange(waiting_, {});
+  finish(gone);
+  for (const auto& one : all) one.done(gone);
+}
+
+// ------------------------------------------------------------------ one after the other
+
+void guest_agent::work(std::uint64_t now_ms) {
+  now_ms_ = now_ms;
+  due_ms_.reset();
+  read();
+  if (current_ && now_ms >= current_->until_ms) {
+    hang_up();
+    finish(not_answered(errc::timeout, "the guest's agent does not answer"));
+  }
+  give_up_waiting();
+  begin_next();
+  write();
+  if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) hang_up();
+}
+
+std::optional<std::uint64_t> guest_agent::deadline() const {
+  std::uint64_t at = due_ms_.value_or(UINT64_MAX);
+  if (current_)
+    at = std::min(at, current_->until_ms);
+  else if (fd_ && !holds_)
+    at = std::min(at, used_ms_ + idle_ms);
+  for (const auto& one : waiting_) at = std::min(at, one.until_ms);
+  return at == UINT64_MAX ? std::nullopt : std::optional{at};
+}
+
+void guest_agent::give_up_waiting() {
+  const auto late =
+      std::stable_partition(waiting_.begin(), waiting_.end(),
+                            [this](const asked& one) { return now_ms_ < one.until_ms; });
+  const std::vector<asked> all(std::make_move_iterator(late),
+                               std::make_move_iterator(waiting_.end()));
+  waiting_.erase(late, waiting_.end());
+  for (const auto& one : all)
+    one.done(not_answered(errc::unavailable, "the guest's agent is busy"));
+}
+
+void guest_agent::begin_next() {
+  if (current_ || waiting_.empty() || (holds_ && !waiting_.front().is_about_freezing)) return;
+  current_ = std::move(waiting_.front());
+  waiting_.pop_front();
+  current_->until_ms = now_ms_ + current_->question.within_ms;
+  if (in_step_) return send_question();
+  auto fd = connect_unix(directory_, name_of::agent);
+  if (!fd) return;  // as an agent that says nothing: who tries again does not turn in circles
+  fd_ = std::move(*fd);
+  watch_(fd_.get());
+  sync_ = std::max(sync_ + 1, now_ms_);  // another one than that of an earlier process
+  // The first byte makes the agent drop half a question.
+  unsent_ = "\xff" + line_for_agent("guest-sync", R"({"id":)" + std::to_string(sync_) + "}");
+}
+
+void guest_agent::send_question() {
+  unsent_ += line_for_agent(current_->question.command, current_->question.arguments);
+}
+
+void guest_agent::write() {
+  while (fd_ && !unsent_.empty()) {
+    const ssize_t n =
+        ::send(fd_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (n < 0 && errno == EINTR) continue;
+    if (n <= 0) return;  // it is full; or it has ended, which read() finds
+    unsent_.erase(0, static_cast<std::size_t>(n));
+  }
+}
+
+void guest_agent::read() {
+  constexpr int blocks_at_once = 16;
+  std::array<char, 16384> block{};
+  for (int blocks = 0; fd_ && blocks < blocks_at_once; ++blocks) {
+    const ssize_t n = ::recv(fd_.get(), block.data(), block.size(), MSG_DONTWAIT);
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0 && errno == EAGAIN) return;
+    if (n <= 0) return hang_up();
+    const auto said = reader_.feed({block.data(), static_cast<std::size_t>(n)});
+    for (const auto& m : said) hear(m);
+  }
+  if (fd_) due_ms_ = now_ms_ + 1;  // a guest that talks without end keeps nobody waiting
+}
+
+void guest_agent::hear(const qmp_message& m) {
+  if (!current_) return;
+  if (!in_step_) {
+    in_step_ = m.kind == qmp_kind::result && m.text == std::to_string(sync_);
+    if (in_step_) send_question();
+  } else if (m.kind == qmp_kind::result) {
+    finish(m.text);
+  } else if (m.kind == qmp_kind::failure) {
+    finish(tl::unexpected(make_error(errc::invalid_argument, m.text)));
+  }
+}
+
+void guest_agent::finish(const agent_answer& answer) {
+  used_ms_ = now_ms_;
+  if (const auto one = std::exchange(current_, std::nullopt)) one->done(answer);
+}
+
+void guest_agent::hang_up() {
+  fd_.reset();
+  reader_ = agent_reader{};
+  unsent_.clear();
+  in_step_ = false;
 }
 
 }  // namespace blixard::vm

@@ -1,57 +1,136 @@
-// The guest's agent (qemu-guest-agent), as far as it is needed: for a snapshot it holds the guest's
-// file systems still, so that what was written is all there; and it has the guest use processors
-// and memory that came while it runs.
+// The channel to a guest's agent (qemu-guest-agent). It takes one client and one question at a
+// time, so all who ask stand in one queue.
 //
-// What it answers is the guest's word, and it may never answer: each question has a deadline.
-// Whatever came of a freeze, a thaw follows, again and again until it is answered.
+//   connect ─► 0xFF guest-sync N ─► ... N ─► question ─► answer ─► question ─► ...
+//
+// Answers have no numbers. A new connection begins with `guest-sync`, and what comes before its
+// number is left over from earlier ones. A question that is not answered in time ends the
+// connection. So nothing is sent to an agent that has not just been heard, which might carry it out
+// long after.
+//
+// What it answers is the guest's word, of any size. While it holds the file systems still, it takes
+// no other question; whatever came of a freeze, a thaw follows, again and again until it is
+// answered. Single-threaded, and never waits.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <deque>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tl/expected.hpp>
+#include <utility>
+#include <vector>
 
+#include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
 #include "runtime/guard/qmp.hpp"
 
 namespace blixard::vm {
 
+struct agent_question {
+  std::string command;    // "guest-get-fsinfo"
+  std::string arguments;  // a JSON object, or empty
+  /// For its turn, and as long again for its answer.
+  std::uint64_t within_ms = 5000;
+};
+
+/// The "return" value as JSON, or why there is none:
+///   errc::unsupported       no agent runs in the guest
+///   errc::invalid_argument  the agent has refused, in the words of the message
+///   errc::timeout           the agent does not answer
+///   errc::unavailable       it is not the agent's fault: the guest does not run, others are asking
+using agent_answer = tl::expected<std::string, error>;
+using agent_handler = std::function<void(const agent_answer&)>;
+
+/// By QEMU's answer to `query-chardev`: a program in the guest has opened the agent's port. Pure.
+[[nodiscard]] bool agent_listens(const std::string& chardevs);
+
+/// Cuts the stream into messages, in bounded memory. Pure.
+class agent_reader {
+ public:
+  /// Of a longer text the beginning is kept: of the output of a command, in base64.
+  static constexpr std::size_t text_max_bytes = std::size_t{1536} * 1024;
+  /// A longer line is garbage.
+  static constexpr std::size_t line_max_bytes = 2 * text_max_bytes + 4096;
+
+  [[nodiscard]] std::vector<qmp_message> feed(std::string_view bytes);
+
+ private:
+  [[nodiscard]] bool keeps(char c) noexcept;
+
+  std::string line_;
+  std::optional<std::size_t> text_bytes_;  // so far, inside a text
+  bool escaped_ = false;
+};
+
 class guest_agent {
  public:
-  static constexpr std::uint64_t answer_within_ms = 5000;
+  static constexpr std::size_t waiting_max = 32;
+  static constexpr std::uint64_t idle_ms = 2000;  // then the connection ends
   static constexpr std::uint64_t thaw_again_ms = 2000;
   static constexpr int thaws_max = 30;
 
-  /// Nothing: QEMU has no line to one.
-  [[nodiscard]] static std::optional<guest_agent> connect(const std::string& directory);
+  /// `watch`: work() is to be called whenever that descriptor becomes readable or writable.
+  guest_agent(std::string directory, std::function<void(int fd)> watch)
+      : directory_(std::move(directory)), watch_(std::move(watch)) {}
 
+  /// `done` is called once: by work() or reset(), or at once where too many wait.
+  void ask(agent_question question, agent_handler done, std::uint64_t now_ms);
+
+  /// Before all who wait.
   void freeze(std::uint64_t now_ms);
-  /// Nothing: it has not answered yet.
-  [[nodiscard]] std::optional<bool> is_frozen(std::uint64_t now_ms);
+  /// Of the last freeze(). Nothing: it has not answered yet.
+  [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);
-  /// False: the thaw was answered, or nobody is there to do it.
-  [[nodiscard]] bool is_thawing(std::uint64_t now_ms);
+  /// From freeze() until the thaw was answered, or nobody is there to do it.
+  [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
-  void use_all(std::uint64_t now_ms);
-  /// False: it uses all that it has, or nobody is there to see to it.
-  [[nodiscard]] bool is_taking(std::uint64_t now_ms);
+  void work(std::uint64_t now_ms);
+  /// When work() is needed at the latest.
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const;
+  /// It has been heard a moment ago.
+  [[nodiscard]] bool is_there() const noexcept { return in_step_; }
+  /// The guest has ended, or this node does: all who wait hear that.
+  void reset();
 
  private:
-  explicit guest_agent(unique_fd fd) : fd_(std::move(fd)) {}
-  void ask(std::string_view command, std::uint64_t now_ms, std::string_view arguments = {});
-  void listen();
-  [[nodiscard]] bool is_overdue(std::uint64_t now_ms) const {
-    return !fd_ || now_ms >= asked_ms_ + answer_within_ms;
-  }
+  struct asked {
+    agent_question question;
+    agent_handler done;
+    std::uint64_t until_ms = 0;
+    bool is_about_freezing = false;
+  };
+
+  void ask_first(agent_question question, agent_handler done, std::uint64_t now_ms);
+  void ask_thaw(int tries_left);
+  void begin_next();
+  void send_question();
+  void write();
+  void read();
+  void hear(const qmp_message& m);
+  void give_up_waiting();
+  void finish(const agent_answer& answer);
+  void hang_up();
+
+  const std::string directory_;
+  const std::function<void(int fd)> watch_;
+  std::uint64_t now_ms_ = 0;
+  std::deque<asked> waiting_;
+  std::optional<asked> current_;
+  std::optional<std::uint64_t> due_ms_;  // there is something to do without an event
 
   unique_fd fd_;
-  qmp_parser parser_;
-  std::uint64_t question_ = 0;         // the last one
-  bool heard_ = false;                 // that it has come to the last question
-  std::optional<qmp_message> answer_;  // to that
-  std::size_t taking_ = 0;             // questions of use_all() that were asked
-  std::uint64_t asked_ms_ = 0;
-  int thaws_ = 0;
+  agent_reader reader_;
+  std::string unsent_;
+  std::uint64_t sync_ = 0;  // the number of this connection
+  bool in_step_ = false;    // that has come back
+  std::uint64_t used_ms_ = 0;
+
+  bool holds_ = false;
+  std::optional<bool> frozen_;
 };
 
 }  // namespace blixard::vm

@@ -21,6 +21,7 @@ std::uint64_t backoff(const restart_policy& policy, std::uint32_t failures) {
 
 /// With the last words of the VM.
 pb::Why with_tail(pb::Why why, const std::string& tail) {
+  if (why.has_because()) return why;
   if (why.code() != pb::Why::SAID) return because(std::move(why), said(tail));
   if (!tail.empty()) *why.mutable_said() += ": " + tail;
   return why;
@@ -121,6 +122,13 @@ void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
   if (!is_up() && condition_ != condition::starting) return;
   failing_ = said(what);
   begin_stop(action::kill, now_ms);
+}
+
+void lifecycle::unwell(words::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms) {
+  if (condition_ != condition::running) return;
+  failing_ = std::move(why);
+  up_since_ms_ = now_ms - std::min(well_for_ms, now_ms);
+  begin_stop(action::power_down, now_ms);
 }
 
 void lifecycle::remark(const std::string& what, std::uint64_t now_ms) {

@@ -132,6 +132,9 @@ class lifecycle {
   void stalled(const std::string& what, std::uint64_t now_ms);
   /// It is up and will never do anything again: it is killed, and that counts as a failure.
   void broken(const std::string& what, std::uint64_t now_ms);
+  /// It runs and fails its health check: it is shut down, and that counts as a failure. Only the
+  /// time for which it was well in this run can make up for earlier ones.
+  void unwell(words::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms);
   /// Something about a VM that is up: pause or resume did not work (it is not tried again before a
   /// new generation), QEMU does not answer. Empty: all is well again.
   void remark(const std::string& what, std::uint64_t now_ms);

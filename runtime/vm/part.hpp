@@ -89,6 +89,8 @@ class vm_part {
   virtual void heard(const guard_state& /*before*/) {}
   /// There is a new line to its QEMU.
   virtual void connected() {}
+  /// Its guest has reset the machine, and boots again in the same QEMU.
+  virtual void reboots() {}
   /// Something has happened, and what the lifecycle made of it is under way. Called often.
   virtual void settle() {}
   /// Nothing of the VM lives.

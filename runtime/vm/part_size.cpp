@@ -1,6 +1,9 @@
 #include "runtime/vm/part_size.hpp"
 
 #include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+#include <string>
 #include <utility>
 
 #include "messages/cluster.pb.h"
@@ -11,7 +14,29 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t guest_sees_ms = 1000;  // what it was given, by then
-constexpr std::uint64_t look_every_ms = 200;
+
+/// What a guest may have and not use: how it is asked for them, and told.
+struct spare_kind {
+  const char* list;
+  const char* set;
+  const char* argument;
+  const char* id;
+};
+constexpr std::array spare_kinds{
+    spare_kind{"guest-get-vcpus", "guest-set-vcpus", "vcpus", "logical-id"},
+    spare_kind{"guest-get-memory-blocks", "guest-set-memory-blocks", "mem-blks", "phys-index"}};
+
+/// To use those of the list that it does not; empty: it uses all.
+std::string use_rest(const std::string& list, const spare_kind& of) {
+  using nlohmann::json;
+  const auto all = json::parse(list, nullptr, false);
+  json rest = json::array();
+  if (!all.is_array()) return {};
+  for (const auto& one : all)
+    if (one.is_object() && one.contains(of.id) && one.value("online", json{}) == false)
+      rest.push_back({{of.id, one[of.id]}, {"online", true}});
+  return rest.empty() ? std::string{} : json{{of.argument, rest}}.dump();
+}
 
 }  // namespace
 
@@ -104,20 +129,18 @@ void live_size::describe(pb::VmReport_One& report) const {
 void live_size::on_time() {
   if (!use_all_ms_ || vm_.now_ms < *use_all_ms_) return;
   use_all_ms_.reset();
-  if (snapshots_.is_under_way()) {  // speaks to the agent itself
-    agent_.reset();
+  if (agent_.channel().holds_guest())
     use_all_ms_ = vm_.now_ms + guest_sees_ms;
-    return;
-  }
-  if (!agent_) {
-    agent_ = guest_agent::connect(vm_.directory);
-    if (!agent_) return;
-    agent_->use_all(vm_.now_ms);
-  } else if (!agent_->is_taking(vm_.now_ms)) {
-    agent_.reset();
-    return;
-  }
-  use_all_ms_ = vm_.now_ms + look_every_ms;
+  else
+    for (std::size_t kind = 0; kind < spare_kinds.size(); ++kind) use_all(kind);
+}
+
+void live_size::use_all(std::size_t kind) {
+  agent_.ask({.command = spare_kinds.at(kind).list}, [this, kind](const agent_answer& list) {
+    const auto& of = spare_kinds.at(kind);
+    if (const auto order = list ? use_rest(*list, of) : std::string{}; !order.empty())
+      agent_.ask({.command = of.set, .arguments = order}, [](const agent_answer&) {});
+  });
 }
 
 }  // namespace blixard::vm

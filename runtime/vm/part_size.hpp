@@ -3,20 +3,20 @@
 // them, which its agent is asked to see to.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 
-#include "runtime/vm/agent.hpp"
+#include "runtime/vm/part_agent.hpp"
 #include "runtime/vm/part_qemu.hpp"
-#include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/resize.hpp"
 
 namespace blixard::vm {
 
 class live_size final : public vm_part {
  public:
-  live_size(vm_common& vm, qemu_line& qemu, const vm_snapshots& snapshots)
-      : vm_part(vm), qemu_(qemu), snapshots_(snapshots) {}
+  live_size(vm_common& vm, qemu_line& qemu, agent_line& agent)
+      : vm_part(vm), qemu_(qemu), agent_(agent) {}
 
   void settle() override;
   void on_time() override;
@@ -28,12 +28,12 @@ class live_size final : public vm_part {
   [[nodiscard]] machine_size present() const;
   void change_machine();
   void is_now(std::uint64_t set_index, const machine_size& size);
+  void use_all(std::size_t kind);
 
   qemu_line& qemu_;
-  const vm_snapshots& snapshots_;
+  agent_line& agent_;
   bool changing_ = false;                    // QEMU is told what is new
-  std::optional<guest_agent> agent_;         // that has the guest use what it got
-  std::optional<std::uint64_t> use_all_ms_;  // then it is looked after
+  std::optional<std::uint64_t> use_all_ms_;  // then the guest is told to use what it got
 };
 
 }  // namespace blixard::vm

@@ -120,7 +120,7 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
   };
   if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
   guest.now_ms = [this] { return vm_.now_ms; };
-  guest.directory = vm_.directory;
+  guest.agent = &agent_.channel();
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 

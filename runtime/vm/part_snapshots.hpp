@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/vm/part_agent.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/snapshot.hpp"
 
@@ -14,7 +15,8 @@ namespace blixard::vm {
 
 class vm_snapshots final : public vm_part {
  public:
-  vm_snapshots(vm_common& vm, qemu_line& qemu) : vm_part(vm), qemu_(qemu) {}
+  vm_snapshots(vm_common& vm, qemu_line& qemu, agent_line& agent)
+      : vm_part(vm), qemu_(qemu), agent_(agent) {}
 
   /// Ends in order.done. `busy`: what else is done with its disks; empty: nothing.
   void take(snapshot_order order, const std::string& busy);
@@ -38,6 +40,7 @@ class vm_snapshots final : public vm_part {
   [[nodiscard]] bool has_held_copy() const;
 
   qemu_line& qemu_;
+  agent_line& agent_;
   std::unique_ptr<disk_snapshot> snapshot_;  // the last one
   bool clear_ = false;                       // it is not known whether there is one in QEMU
   std::weak_ptr<void> copied_still_;         // held while its disks are copied

@@ -177,7 +177,6 @@ void disk_snapshot::run(steps all, std::size_t at, bool all_must_work,
 void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
   stage_ = s;
   look_ms_ = guest_.now_ms() + wait_ms;
-  if (s == stage::ended) agent_.reset();  // it speaks to one at a time
 }
 
 void disk_snapshot::start(snapshot_order order, snapshot_facts facts) {
@@ -207,12 +206,7 @@ void disk_snapshot::clear() {
 /// Only an agent that listens is asked: the others would cost a deadline each time.
 void disk_snapshot::find_agent(const std::function<void()>& then) {
   guest_.execute("query-chardev", {}, [this, then](const auto& a) {
-    const json all = a ? json::parse(*a, nullptr, false) : json{};
-    const bool listens =
-        all.is_array() && std::ranges::any_of(all, [](const json& one) {
-          return one.value("label", "") == "agent" && one.value("frontend-open", false);
-        });
-    if (listens) agent_ = guest_agent::connect(guest_.directory);
+    if (a && agent_listens(*a)) agent_ = guest_.agent;
     then();
   });
 }
@@ -268,7 +262,7 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
   switch (stage_) {
     case stage::freezing:
       look_ms_ = now_ms + guest_every_ms;
-      if (const auto frozen = agent_->is_frozen(now_ms)) {
+      if (const auto frozen = agent_->is_frozen()) {
         facts_.frozen = *frozen;
         settle();
       }
@@ -276,10 +270,9 @@ void disk_snapshot::tick(std::uint64_t now_ms) {
     case stage::settling:
       return look_at_guest();
     case stage::copying:
-      if (agent_) (void)agent_->is_thawing(now_ms);
       return look();
     case stage::thawing:
-      if (!agent_->is_thawing(now_ms)) enter(stage::ended, 0);
+      if (!agent_->holds_guest()) enter(stage::ended, 0);
       return;
     case stage::steps:
     case stage::ended:
@@ -321,7 +314,7 @@ void disk_snapshot::end() {
   enter(stage::steps, look_every_ms);
   let_go();
   run(taking_out(), 0, false, [this] {
-    const bool thaws = agent_ && agent_->is_thawing(guest_.now_ms());
+    const bool thaws = agent_ && agent_->holds_guest();
     enter(thaws ? stage::thawing : stage::ended, guest_every_ms);
     tell();
   });

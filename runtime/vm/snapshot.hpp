@@ -66,7 +66,7 @@ class disk_snapshot {
         execute;
     std::function<void(bool still)> stand_still;  // or go on; empty: it does not run
     std::function<std::uint64_t()> now_ms;
-    std::string directory;  // where its agent listens
+    guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
   };
 
   /// `places`: of facts.disks.
@@ -116,8 +116,8 @@ class disk_snapshot {
   snapshot_facts facts_;
   error failure_{errc::ok, {}, {}, 0};
   stage stage_ = stage::ended;
-  std::optional<guest_agent> agent_;
-  bool thawed_ = false;  // was told to
+  guest_agent* agent_ = nullptr;  // where one listens
+  bool thawed_ = false;           // was told to
   bool holds_ = false;
   std::uint64_t hold_until_ms_ = 0;
   std::uint64_t look_ms_ = 0;

@@ -30,7 +30,7 @@ namespace fs = std::filesystem;
 
 constexpr std::uint64_t wake_tag = 0;
 constexpr std::uint64_t lease_poll_ms = 100;  // only while a VM waits for the lease
-constexpr unsigned role_bits = 2;
+constexpr unsigned role_bits = 3;
 
 /// The VM id of a directory's name; nothing for other names.
 std::optional<std::uint64_t> id_of(const std::string& name) {
@@ -283,6 +283,7 @@ void supervisor::impl::take_snapshot(snapshot_order order, std::uint64_t now_ms)
 void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {
   epoll_event event{};
   event.events = EPOLLIN;
+  if (role == fd_role::agent || role == fd_role::probe) event.events |= EPOLLOUT | EPOLLET;
   event.data.u64 = vm << role_bits | static_cast<std::uint64_t>(role);
   if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, fd, &event) != 0)
     log("warn", system_error("epoll_ctl").message);

@@ -45,6 +45,8 @@ class recorder;
 
 namespace blixard::vm {
 
+struct guest_request;  // guest_request.hpp
+
 /// How far disks are that are made of images.
 struct disks_made {
   bool ended = false;
@@ -147,6 +149,8 @@ class supervisor {
 
   /// Of a VM that is assigned to this node. Returns at once. Any thread.
   void take_snapshot(snapshot_order order);
+  /// A command or a piece of a file, for the guest's agent. Returns at once. Any thread.
+  void ask_guest(vm_id id, guest_request request);
 
   /// The last `lines` lines of the VM's console (all of it while it fits the files), oldest first,
   /// or what came since `after`, and where the next question goes on (console.hpp). Reads files on

@@ -11,6 +11,7 @@ vm_entry::~vm_entry() {
   snapshots_.let_go();
   // Outstanding handlers refer to the parts: they are called while all of these are there.
   qemu_.close();
+  agent_.ended();
 }
 
 // ------------------------------------------------------------------ inputs

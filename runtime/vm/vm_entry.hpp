@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/vm/part_agent.hpp"
 #include "runtime/vm/part_disks.hpp"
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_qemu.hpp"
@@ -79,10 +80,11 @@ class vm_entry {
   // In this order they hear of each moment; a part may use those above it.
   guard_line guard_{vm_};
   qemu_line qemu_{vm_, guard_};
-  vm_snapshots snapshots_{vm_, qemu_};
+  agent_line agent_{vm_, qemu_};
+  vm_snapshots snapshots_{vm_, qemu_, agent_};
   vm_start start_{vm_, guard_, snapshots_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
-  live_size size_{vm_, qemu_, snapshots_};
+  live_size size_{vm_, qemu_, agent_};
   vm_reports reports_{vm_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;

@@ -81,7 +81,8 @@ class parts : public ::testing::Test {
   vm_common vm_{around_, 1, dir_ / "vm"};
   guard_line guard_{vm_};
   qemu_line qemu_{vm_, guard_};
-  vm_snapshots snapshots_{vm_, qemu_};
+  agent_line agent_{vm_, qemu_};
+  vm_snapshots snapshots_{vm_, qemu_, agent_};
   unique_fd heard_;
 };
 
@@ -177,7 +178,7 @@ TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) 
 }
 
 TEST_F(parts, a_process_has_its_new_limits_at_once_and_never_less_memory) {
-  live_size size{vm_, qemu_, snapshots_};
+  live_size size{vm_, qemu_, agent_};
   vm_.plan.argv = {"x"};
   vm_.plan.vm = 1;
   vm_.plan.vcpus = 1;

@@ -57,7 +57,7 @@ struct played_qemu {
   std::string& drive_of(const json& a) { return drives.at(a["path"] == "/disk/1" ? 1 : 0); }
 };
 
-/// A guest's agent that does as it is told, or nothing.
+/// A guest's agent that does as it is told, or only says that it is there.
 struct played_agent {
   unique_fd listener;
   unique_fd client;
@@ -70,8 +70,10 @@ struct played_agent {
     if (!client) client = unique_fd{::accept4(listener.get(), nullptr, nullptr, SOCK_NONBLOCK)};
     std::array<char, 4096> block{};
     const auto n = ::recv(client.get(), block.data(), block.size(), MSG_DONTWAIT);
+    if (n == 0) client.reset();
     if (n <= 0) return;
-    const std::string_view text{block.data(), static_cast<std::size_t>(n)};
+    std::string_view text{block.data(), static_cast<std::size_t>(n)};
+    if (text.starts_with('\xff')) text.remove_prefix(1);
     for (std::size_t at = 0, end = 0; (end = text.find('\n', at)) != text.npos; at = end + 1) {
       const auto asked = json::parse(text.substr(at, end - at));
       json said{{"return", 2}};
@@ -80,7 +82,8 @@ struct played_agent {
       else
         happened.push_back(asked["execute"]);
       const auto line = said.dump() + "\n";
-      if (answers) ::send(client.get(), line.data(), line.size(), MSG_NOSIGNAL);
+      if (answers || asked["execute"] == "guest-sync")
+        ::send(client.get(), line.data(), line.size(), MSG_NOSIGNAL);
     }
   }
 };
@@ -91,6 +94,7 @@ struct snapshots : ::testing::Test {
   std::uint64_t now_ms = 1000;
   std::optional<tl::expected<snapshot_facts, error>> result;
   bool goes_on = true;
+  guest_agent channel{dir.path(), [](int) {}};
 
   std::unique_ptr<disk_snapshot> make(std::size_t disks) {
     qemu.drives.resize(disks);
@@ -106,7 +110,7 @@ struct snapshots : ::testing::Test {
               qemu.paused = still;
               qemu.happened.emplace_back(still ? "stop" : "cont");
             },
-            [this] { return now_ms; }, dir.path()});
+            [this] { return now_ms; }, &channel});
   }
   void start(disk_snapshot& s) {
     snapshot_facts facts{.vm = 1, .disks = {}, .frozen = false, .still = nullptr};
@@ -123,6 +127,7 @@ struct snapshots : ::testing::Test {
   void run(disk_snapshot& s, played_agent* agent = nullptr) {
     for (const auto until = now_ms + 60'000; s.deadline() && now_ms < until; now_ms += 5) {
       s.tick(now_ms);
+      channel.work(now_ms);
       if (agent != nullptr) agent->work();
     }
   }
@@ -172,11 +177,12 @@ TEST_F(snapshots, do_not_wait_for_an_agent_that_says_nothing_and_thaw_it_all_the
   start(*s);
   while (!result && now_ms < 60'000) {
     s->tick(now_ms += 5);
+    channel.work(now_ms);
     agent.work();
   }
   ASSERT_TRUE(result && *result);
   EXPECT_FALSE((*result)->frozen);
-  EXPECT_LT(now_ms, 1000 + guest_agent::answer_within_ms + 1000);
+  EXPECT_LT(now_ms, 1000 + agent_question{}.within_ms + 1000);
   EXPECT_TRUE(s->deadline()) << "it is still to be thawed";
   agent.answers = true;
   run(*s, &agent);
