@@ -215,6 +215,7 @@ void node_state::publish() {
   const auto size = machine_.size();
   metrics_.bytes.set(size.bytes);
   metrics_.sessions.set(size.sessions);
+  metrics_.events.set(size.events);
 }
 
 // ---------------------------------------------------------------- duties

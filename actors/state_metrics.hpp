@@ -22,6 +22,7 @@ struct state_metrics {
         keys(r.gauge<metric::state_keys>()),
         bytes(r.gauge<metric::state_bytes>()),
         sessions(r.gauge<metric::state_sessions>()),
+        events(r.gauge<metric::state_events>()),
         nodes_by_condition(
             each<metric::cluster_nodes, state::condition>(r, state::condition_count)),
         vms_by_phase(each<metric::cluster_vms, pb::Phase>(r, state::phase_count)),
@@ -55,7 +56,7 @@ struct state_metrics {
 
   metrics::histogram apply_duration;
   metrics::counter applied, stale_reads, command_encodes;
-  metrics::gauge keys, bytes, sessions;
+  metrics::gauge keys, bytes, sessions, events;
   std::vector<metrics::gauge> nodes_by_condition, vms_by_phase;
   metrics::gauge vcpus, memory, disk, vcpus_used, memory_used, disk_used;
 };

@@ -192,6 +192,7 @@ inline constexpr std::array<label_info, label_count> labels{{
   /* --- node state: written by the node-state actor */ \
   X(state_keys, "blixard_state_keys", gauge, none, "Keys in the key-value store.") \
   X(state_bytes, "blixard_state_bytes", gauge, none, "Bytes of keys with their values and of VMs, as a snapshot has them before it is packed. What would make it more than 1 GiB is refused.") \
+  X(state_events, "blixard_state_events", gauge, none, "Events that are kept: 100,000 at most.") \
   X(state_sessions, "blixard_state_sessions", gauge, none, "Clients whose last operation is remembered.") \
   X(state_apply_duration, "blixard_state_apply_duration_seconds", durations, none, "Time to apply one batch of committed entries.") \
   X(state_applied, "blixard_state_applied_entries_total", counter, none, "Entries applied by this process.") \

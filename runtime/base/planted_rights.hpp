@@ -1,5 +1,5 @@
-// Planted bugs in who may do what, and in how hosts get their ids: as planted.hpp, with a list of
-// their own.
+// Planted bugs in who may do what, in the record of who did what, and in how hosts get their ids:
+// as planted.hpp, with a list of their own.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,9 @@ enum class rights_bug : std::uint8_t {
   who_in_fingerprint,     // a repeat by way of another node is another command
   repeat_by_any_name,     // another name gets the first answer
   asker_not_in_snapshot,  // a snapshot does not say whose an answer is
+  event_for_repeat,       // a command that is repeated leaves its event again
+  events_not_in_backup,   // a cluster that is made of another one has none of its events
+  page_ends_in_entry,     // a list of events ends at its limit, inside an entry
   word_used_twice,        // a second host gets in with an invitation
   word_never_ends,        // an invitation counts after its end
   claim_gives_new_id,     // a repeated claim gives another id

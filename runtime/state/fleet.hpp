@@ -110,6 +110,18 @@ struct fleet_copy {
   void let_go(const std::function<void()>& between);
 };
 
+/// One change of a VM or of a node. Null before: it is new. Null after: it is gone.
+template <class Pointer>
+struct replacement {
+  Pointer before;
+  Pointer after;
+};
+/// In the order in which they were made.
+struct replacements {
+  std::vector<replacement<vm_ptr>> vms;
+  std::vector<replacement<node_ptr>> nodes;
+};
+
 class fleet {
  public:
   fleet() = default;
@@ -119,6 +131,8 @@ class fleet {
   /// Nodes count a VM as `now` that they have counted as `old`.
   void count_as(const pb::Vm& old, const pb::Vm& now);
 
+  /// What was changed since who makes events of it has emptied this (events.hpp).
+  [[nodiscard]] replacements& replaced() noexcept { return replaced_; }
   /// Changes from here on belong to the entry `index` and are noted in `out` (ids may repeat).
   void begin(log_index index, changes* out) noexcept {
     index_ = index;
@@ -213,6 +227,7 @@ class fleet {
 
   log_index index_;
   changes* changes_ = nullptr;
+  replacements replaced_;
   vm_tree vms_;
   state::inventory inventory_;
   mutable std::shared_ptr<const state::inventory> published_;  // null: changed since

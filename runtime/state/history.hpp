@@ -2,7 +2,8 @@
 //
 // The last `limits::vm_events_max` events, each a reason with the log index and the proposer's time
 // of the entry that brought it. They are part of the replicated state, so that they survive nodes,
-// failovers and snapshots.
+// failovers and snapshots. The same events are in the cluster's stream (events.hpp), which also has
+// those that are about no VM.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +17,9 @@ namespace blixard::state {
 /// The entry that is being applied.
 struct moment {
   log_index index;
-  std::int64_t time_ms = 0;  // the proposer's clock
-  std::uint32_t level = 0;   // which rules hold (level.hpp)
+  std::int64_t time_ms = 0;      // the proposer's clock
+  std::uint32_t level = 0;       // which rules hold (level.hpp)
+  const pb::Who* who = nullptr;  // whose command it is; null, or empty: nobody's
 };
 
 /// Appends an event; the oldest goes where there are too many, long words are cut.

@@ -349,6 +349,9 @@ void machine::stand_at(log_index index, blixard::term term) noexcept {
 
 log_index machine::applied_index() const noexcept { return t_->applied; }
 blixard::term machine::applied_term() const noexcept { return t_->applied_term; }
+log_index machine::last_event_index() const noexcept {
+  return std::get<event_table>(t_->all).last_index();
+}
 
 void machine::answer(const pb::Query& query, pb::Answer& out) const { t_->answer(query, out); }
 
@@ -429,7 +432,8 @@ machine::sizes machine::size() const noexcept {
           t_->vms_and_nodes.inventory().nodes.size(),
           t_->sessions.clients().size(),
           t_->sessions.results().size(),
-          t_->stored_bytes()};
+          t_->stored_bytes(),
+          std::get<event_table>(t_->all).size()};
 }
 
 hash128 machine::digest() const { return t_->digest(); }

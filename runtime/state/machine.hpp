@@ -140,6 +140,8 @@ class machine {
   /// Index and term of the last entry applied; part of the state.
   [[nodiscard]] log_index applied_index() const noexcept;
   [[nodiscard]] blixard::term applied_term() const noexcept;
+  /// Of the last entry that has left an event; 0: none has.
+  [[nodiscard]] log_index last_event_index() const noexcept;
 
   /// Answers a query from the state as it is: kv_get, kv_list, vm_list, vm_show, vm_explain,
   /// node_list, node_show, digest, complete, cluster_status. `index` is the applied index; of
@@ -212,6 +214,7 @@ class machine {
     std::size_t sessions = 0;         // clients that are remembered
     std::size_t session_results = 0;  // answers that are remembered
     std::uint64_t bytes = 0;          // of keys and VMs, no fewer than a snapshot has of them
+    std::size_t events = 0;           // that are kept
   };
   [[nodiscard]] sizes size() const noexcept;
 

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "runtime/state/event_table.hpp"
 #include "runtime/state/fleet.hpp"
 #include "runtime/state/keys.hpp"
 #include "runtime/state/named_table.hpp"
@@ -37,6 +38,7 @@ using all_tables = std::tuple<  //
     key_table,                  //
     fleet,                      //
     session_table,              //
+    event_table,                //
     quota_table,                //
     settings_table,             //
     image_table,                //

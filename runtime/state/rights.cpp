@@ -76,6 +76,7 @@ pb::Access rights::grants() const {
 void judge::takes(pb::Role role, std::string_view tenant, std::string_view what) {
   const auto has = has_.in(tenant);
   if (has >= role || refusal_) return;
+  lacks_ = {has, role, std::string{tenant}};
   const bool is_all = tenant == everywhere;
   refuse(make_error(errc::permission_denied,
                     name_of(who_) + is_text(has) + " in " + typed(tenant) +
@@ -87,6 +88,7 @@ void judge::takes(pb::Role role, std::string_view tenant, std::string_view what)
 void judge::takes_somewhere(pb::Role role, std::string_view what) {
   const auto has = has_.somewhere();
   if (has >= role || refusal_) return;
+  lacks_ = {has, role, {}};
   refuse(make_error(errc::permission_denied,
                     name_of(who_) + is_text(has) + (has == pb::ROLE_NONE ? "" : " at most") +
                         ", and " + std::string{what} + " takes " + with_article(role),

@@ -52,6 +52,13 @@ class rights {
   std::shared_ptr<const pb::Access> row_;  // null: admin everywhere
 };
 
+/// A role that somebody lacks.
+struct lacking_role {
+  pb::Role has = pb::ROLE_NONE;
+  pb::Role takes = pb::ROLE_NONE;  // ROLE_NONE: none is lacking
+  std::string tenant;              // empty: in whichever
+};
+
 /// Hears what a command or a query takes, and keeps the first thing that is lacking.
 class judge {
  public:
@@ -69,11 +76,14 @@ class judge {
   [[nodiscard]] const rights& has() const noexcept { return has_; }
   /// Nothing: it may.
   [[nodiscard]] const std::optional<error>& refusal() const noexcept { return refusal_; }
+  /// Where that is the reason of the refusal.
+  [[nodiscard]] const lacking_role& lacks() const noexcept { return lacks_; }
 
  private:
   const pb::Who& who_;
   const rights has_;
   std::optional<error> refusal_;
+  lacking_role lacks_;
 };
 
 }  // namespace blixard::state

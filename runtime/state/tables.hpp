@@ -10,6 +10,7 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/base/names.hpp"
@@ -31,7 +32,8 @@ struct machine::tables {
   key_table& kv = std::get<key_table>(all);
   fleet& vms_and_nodes = std::get<fleet>(all);
   session_table& sessions = std::get<session_table>(all);
-  pb::Command scratch;  // parsed into again and again: keeps its memory
+  std::vector<pb::Event> noted;  // by the entry that is being applied (events.hpp)
+  pb::Command scratch;           // parsed into again and again: keeps its memory
 
   // --- machine.cpp
   void apply(const entry& e, applied_result& out);
@@ -80,7 +82,7 @@ struct at_work {
   std::int64_t time_ms;  // the proposer's clock
 
   [[nodiscard]] std::uint32_t level() const noexcept { return tables.level(); }
-  [[nodiscard]] moment now() const noexcept { return {applied, time_ms, level()}; }
+  [[nodiscard]] moment now() const noexcept { return {applied, time_ms, level(), &tables.who}; }
   /// Below codes_level the words of a refusal are hashed with the client's session, so they have to
   /// be those that members of released versions write, byte for byte.
   [[nodiscard]] std::string worded(std::string today, std::string released) const {
