@@ -50,6 +50,7 @@ struct state_metrics {
   template <metric M, class Enum>
   static std::vector<metrics::gauge> each(metrics::registry& r, std::size_t count) {
     std::vector<metrics::gauge> out;
+    out.reserve(count);
     for (std::size_t i = 0; i < count; ++i) out.push_back(r.gauge<M>(static_cast<Enum>(i)));
     return out;
   }

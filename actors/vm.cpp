@@ -246,6 +246,7 @@ void vm_manager::take_removals(const pb::Node& node) {
   if (now == removals_) return;
   removals_ = std::move(now);
   std::vector<std::string> ids;
+  ids.reserve(removals_.size());
   for (const auto& [id, removal] : removals_) ids.push_back(id);
   supervisor_.remove_kept(std::move(ids));
 }

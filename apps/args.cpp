@@ -69,9 +69,8 @@ int unknown_flag(const std::string& flag, const strings& known, const std::strin
   if (!flag.starts_with("-"))
     return complain(ctl_exit::usage, "unexpected word \"" + flag + "\"", "see " + help);
   const auto name = flag.substr(0, flag.find('='));
-  auto hint = did_you_mean(name, known);
-  return complain(ctl_exit::usage, "unknown flag " + name,
-                  hint.empty() ? "see " + help : std::move(hint));
+  const auto hint = did_you_mean(name, known);
+  return complain(ctl_exit::usage, "unknown flag " + name, hint.empty() ? "see " + help : hint);
 }
 
 }  // namespace blixard::apps

@@ -137,9 +137,9 @@ int unknown_program(const std::string& name) {
   for (const auto& c : repl::command_table())
     if (!c.group.empty() || is_cluster_command({std::string{c.verb}}))
       names.emplace_back(c.group.empty() ? c.verb : c.group);
-  auto hint = did_you_mean(name, names);
+  const auto hint = did_you_mean(name, names);
   return complain(ctl_exit::usage, "unknown command " + name,
-                  hint.empty() ? "see blixard help" : std::move(hint));
+                  hint.empty() ? "see blixard help" : hint);
 }
 
 int run(const strings& args) {

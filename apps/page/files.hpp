@@ -1,4 +1,5 @@
-// The files of the web page, as the build has put them into the program: those of apps/page/site, and the terminal.
+// The files of the web page, as the build has put them into the program: those of apps/page/site,
+// and the terminal.
 #pragma once
 
 #include <span>

@@ -117,7 +117,7 @@ slice registration::level(const state::machine& m, std::span<const std::uint64_t
                           const moment& at) {
   const auto in = m.inventory();
   if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns ||
-      in->nodes.size() == 0 || !state::members_behind(*in, limits::level, vouched).empty())
+      in->nodes.empty() || !state::members_behind(*in, limits::level, vouched).empty())
     return {};
   level_sent_ns_ = at.now_ns;
   pb::Command c;

@@ -185,6 +185,7 @@ void resting_copies::run() {
       changed_.wait(lock);
       continue;
     }
+    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): it is used without the lock
     const task now = *next;
     copied_ = now.disk;
     give_up_ = false;

@@ -132,6 +132,7 @@ void text_table::add(std::vector<std::string> cells) {
 
 std::string text_table::str() const {
   std::vector<std::size_t> width;
+  width.reserve(titles_.size());
   for (const auto& t : titles_) width.push_back(display_width(t));
   for (const auto& row : rows_)
     for (std::size_t i = 0; i < row.size(); ++i)

@@ -176,6 +176,7 @@ fitted_disks disk_changes::all_of_them(bool with_locks) const {
     all.copied.lag_seconds = vm_.wanted->spec().copy_lag_seconds();
   }
   std::vector<std::string> folders;
+  folders.reserve(vm_.files.disks.size());
   for (const auto& id : vm_.files.disks) folders.push_back(vm_.folder_of_disk(id));
   const auto unstamped = unstamped_of(*vm_.wanted, folders);
   for (const auto& id : vm_.files.disks) {

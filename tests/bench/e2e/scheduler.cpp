@@ -130,7 +130,7 @@ void measure(const setting& s, std::chrono::milliseconds time, std::uint64_t que
   const double idle = cpu_share([&] { std::this_thread::sleep_for(time / 2); });
   const double calm = cpu_share([&] {
     const auto end = clock_type::now() + time;
-    for (std::uint64_t n = 1; clock_type::now() < end; ++n) {
+    while (clock_type::now() < end) {
       caf::anon_send(one, now_ns());
       std::this_thread::sleep_for(10ms);
     }
