@@ -27,6 +27,8 @@ struct machine::tables {
   std::int64_t time_ms = 0;  // of the command that is being applied
   pb::Who who;               // of that one
   rights of_asker;           // the same
+  bool is_judged = false;    // `scratch` is that command, and has yet to leave its event
+  lacking_role lacked;       // where it was refused for that
   std::uint64_t next_vm_id = 1;
   all_tables all;
   key_table& kv = std::get<key_table>(all);
