@@ -90,12 +90,14 @@ vm_id disk_index::with_machine(std::string_view uuid) const {
 
 vm_id disk_index::with_attached(std::string_view key) const { return one_of(attached_, key); }
 
-void move_index::update(const pb::Vm* old, const pb::Vm* now) {
+void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());
+  if (old != nullptr && old->has_verifying()) by_task_.erase(old->verifying().id());
   if (now != nullptr && now->has_move()) by_task_.emplace(now->move().index(), now->id());
+  if (now != nullptr && now->has_verifying()) by_task_.emplace(now->verifying().id(), now->id());
 }
 
-vm_id move_index::of_task(std::uint64_t id) const { return one_of(by_task_, id); }
+vm_id task_index::of_task(std::uint64_t id) const { return one_of(by_task_, id); }
 
 void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto each = [this](const pb::Vm* vm, const auto& f) {

@@ -81,18 +81,18 @@ class image_index {
   users by_former_base_;
 };
 
-/// Who is being moved.
-class move_index {
+/// Who is being moved, or has its copies compared.
+class task_index {
  public:
   void update(const pb::Vm* old, const pb::Vm* now);
 
-  /// By the id of that task (pb::Vm.move).
+  /// By the id of that task (pb::Vm.move, pb::Vm.verifying).
   [[nodiscard]] vm_id of_task(std::uint64_t id) const;
 
  private:
   std::unordered_map<std::uint64_t, vm_id> by_task_;
 };
 
-using vm_indexes = std::tuple<seat_index, disk_index, image_index, move_index, address_book>;
+using vm_indexes = std::tuple<seat_index, disk_index, image_index, task_index, address_book>;
 
 }  // namespace blixard::state
