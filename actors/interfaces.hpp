@@ -140,7 +140,7 @@ using cache_actor = caf::typed_actor<caf::reacts_to<plan_command>, caf::reacts_t
 using planner_actor = caf::typed_actor<caf::reacts_to<plan_wanted>,
                                        // From node-state: each gets a proposal, in their order.
                                        caf::reacts_to<places_wanted>,
-                                       // From node-state: with a status, that goes on to the cache.
+                                       // From node-state: VMs or nodes are not as last surveyed.
                                        caf::reacts_to<reserve_wanted>,
                                        // INTERNAL: the next slice of a survey of the reserve.
                                        caf::reacts_to<look_atom>,
