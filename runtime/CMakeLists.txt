@@ -1,4 +1,4 @@
-foreach(part base words raft storage state copies routing cache consensus net disks guard vm network repl shell client
+foreach(part base words raft storage state copies routing cache consensus net disks guard figures vm network repl shell client
     images)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})

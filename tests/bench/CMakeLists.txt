@@ -18,7 +18,7 @@ function(blixard_bench name)
   set_tests_properties(${name}_smoke PROPERTIES LABELS bench TIMEOUT 120)
 endfunction()
 
-foreach(part metrics published routing cache state raft wal net disks vm e2e)
+foreach(part metrics published routing cache state raft wal net disks figures vm e2e)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()

@@ -62,6 +62,8 @@ HOT_PATHS = [
     ("disks", "  writes of 1 MiB, one after the other", "", "to_two_files", "sequential_write/.*", None, ">= 0.8"),
     ("disks", "  reads of 4 KiB, to a plain file", "", "to_plain", "read/.*", None, ">= 0.9"),
     ("disks", "  allocations of the relay per write", "", "allocs", "relay_request/.*", None, "<= 0"),
+    ("figures", "of 300 guests, share of a processor", "%", "percent", "a_minute/vms:300/guests:1", None, "<= 1"),
+    ("figures", "  of 300 processes", "%", "percent", "a_minute/vms:300/guests:0", None, "<= 1"),
     ("routing", "lanes, one frame through", "ns", NS, "lanes_hot", "lanes_ordinary", None),
     ("routing", "critical behind 100,000 low", "ns", NS, "lanes_overtake/100000", None, "<= 1000"),
     ("routing", "buffer of 64 KiB", "ns", NS, "buffer_pool_hot/65536", "buffer_ordinary/65536", None),
