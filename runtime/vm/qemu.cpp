@@ -166,12 +166,23 @@ void add_taps(arguments& argv, const qemu_request& r, bool microvm) {
   }
 }
 
-/// For a guest that has one. Last, so that no other device changes its place.
+/// For a guest that has one. Behind disks and links, so that no other device changes its place.
 void add_agent(arguments& argv, bool microvm) {
   argv.insert(argv.end(),
               {"-chardev", std::string{"socket,id=agent,server=on,wait=off,path="} + name_of::agent,
                "-device", microvm ? "virtio-serial-device" : "virtio-serial-pci", "-device",
                "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"});
+}
+
+/// By which a guest says how much memory it uses. It is never inflated. Behind all other devices,
+/// and only where a microvm has a place left for it.
+void add_balloon(arguments& argv, bool microvm) {
+  constexpr std::ptrdiff_t microvm_places = 24;
+  const auto takes_one = [](const std::string& word) { return word.starts_with("virtio-"); };
+  if (microvm && std::ranges::count_if(argv, takes_one) >= microvm_places) return;
+  argv.insert(argv.end(),
+              {"-device", std::string{microvm ? "virtio-balloon-device" : "virtio-balloon-pci"} +
+                              ",id=" + balloon_id});
 }
 
 void add_kernel(arguments& argv, const qemu_request& r) {
@@ -271,6 +282,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   if (!r.ports.empty()) add_network(argv, r.ports, microvm);
   add_taps(argv, r, microvm);
   add_agent(argv, microvm);
+  add_balloon(argv, microvm);
   // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
   // the ISA bus, where it takes no other device's place.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});

@@ -76,6 +76,9 @@ inline constexpr unsigned emulated_address_bits = 40;
 /// Errors: errc::not_found and others, with the path and the system's text.
 [[nodiscard]] tl::expected<void, error> check_qemu_files(const qemu_request& r);
 
+/// The device by which a guest says how much memory it uses.
+inline constexpr const char* balloon_id = "balloon";
+
 /// A microvm: small, quick, and its devices are those that it starts with.
 inline constexpr const char* microvm_machine = "microvm,acpi=on";
 [[nodiscard]] bool is_microvm(const qemu_request& r) noexcept;

@@ -13,6 +13,7 @@
 
 #include "runtime/vm/part_agent.hpp"
 #include "runtime/vm/part_disks.hpp"
+#include "runtime/vm/part_figures.hpp"
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/part_reports.hpp"
@@ -82,6 +83,7 @@ class vm_entry {
   qemu_line qemu_{vm_, guard_};
   agent_line agent_{vm_, qemu_};
   vm_snapshots snapshots_{vm_, qemu_, agent_};
+  vm_figures figures_{vm_, qemu_, agent_};
   vm_start start_{vm_, guard_, snapshots_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};

@@ -2,8 +2,8 @@ add_executable(vm_test_helper fake_qemu.cpp helper_main.cpp)
 target_link_libraries(vm_test_helper PRIVATE blixard_vm)
 
 blixard_test(vm_test
-  SOURCES disks_test.cpp firmware_test.cpp host_test.cpp image_test.cpp last_run_test.cpp launch_test.cpp
-    lifecycle_test.cpp parts_test.cpp qemu_test.cpp
+  SOURCES disks_test.cpp firmware_test.cpp guest_figures_test.cpp host_test.cpp image_test.cpp last_run_test.cpp
+    launch_test.cpp lifecycle_test.cpp parts_test.cpp qemu_test.cpp
     seed_test.cpp snapshot_test.cpp vm_clock_test.cpp
   LINK blixard_vm)
 

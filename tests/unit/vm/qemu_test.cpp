@@ -86,8 +86,23 @@ TEST(qemu_argv, the_whole_line_of_the_default_guest) {
       "-device",
       "virtserialport,chardev=agent,name=org.qemu.guest_agent.0",
       "-device",
+      "virtio-balloon-pci,id=balloon",
+      "-device",
       "pvpanic"};
   EXPECT_EQ(*argv, expected);
+}
+
+TEST(qemu_argv, a_microvm_without_a_place_for_the_balloon_starts_without_it) {
+  auto r = request();
+  r.accelerator = "kvm";
+  r.links.resize(8, {"52:54:00:00:00:01", 0});
+  r.disks.resize(14);
+  const auto has_balloon = [&r] {
+    return std::ranges::count(qemu_argv(r).value(), "virtio-balloon-device,id=balloon") == 1;
+  };
+  EXPECT_TRUE(has_balloon());
+  r.disks.emplace_back();
+  EXPECT_FALSE(has_balloon());
 }
 
 TEST(qemu_argv, kvm_with_a_kernel_is_a_microvm_and_a_disk_alone_is_not) {
