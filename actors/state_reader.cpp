@@ -173,6 +173,8 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
+      rule{q::kTop, uses::data, needs::any_role, &state_reader::about_figures},
+      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::about_figures},
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},

@@ -202,6 +202,7 @@ class node {
                          [this](node_id writer) { receiver_.end_those_of(writer); }};
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
+  figures::recorder recorder_{config_.data_dir};
   std::unique_ptr<metrics::exposer> exposer_;
   node_network network_;
   std::unique_ptr<disks::resting_copies> resting_;
@@ -327,6 +328,8 @@ start_result<void> node::start_vms() {
   options.guest_kernel = config_.guest_kernel;
   options.guest_initrd = config_.guest_initrd;
   network_ = open_network(config_, advertise_, {bound_.port(), config_.metrics.port}, space_);
+  facts_.recorder = options.recorder = &recorder_;
+  recorder_.start();
   options.link_mtu = network_.link_mtu;
   options.network_space = network_.space;
   options.on_report = [this](const pb::VmReport_One& r) {
@@ -402,10 +405,11 @@ start_result<void> node::start_metrics() {
   bindings_.push_back(registry_.bind<metrics::metric::status_rereads>(
       [this, as_double] { return as_double(flags_->rereads()); }));
   registry_.gauge<metrics::metric::wal_truncated>().set(disk_.truncated_bytes);
-  auto started = metrics::exposer::start(
-      to_string(config_.metrics), {.live = [this] { return liveness(); },
-                                   .metrics = [this] { return registry_.text(); },
-                                   .ready = [this] { return readiness_of(facts_, config_); }});
+  auto started = metrics::exposer::start(to_string(config_.metrics),
+                                         {.live = [this] { return liveness(); },
+                                          .metrics = [this] { return registry_.text(); },
+                                          .ready = [this] { return readiness_of(facts_, config_); },
+                                          .vms = [this] { return vm_page(config_, recorder_); }});
   if (!started)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
   exposer_ = std::move(*started);

@@ -3,6 +3,7 @@
 #include <sys/statvfs.h>
 
 #include "messages/block_pool.hpp"
+#include "runtime/figures/exposition.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -83,6 +84,16 @@ std::vector<metrics::registry::binding> bind_disk(metrics::registry& r,
   out.push_back(r.bind<metric::data_free>([bytes] { return bytes(&statvfs::f_bavail); }));
   out.push_back(r.bind<metric::data_size>([bytes] { return bytes(&statvfs::f_blocks); }));
   return out;
+}
+
+tl::expected<std::string, std::string> vm_page(const node_config& config,
+                                               const figures::recorder& recorder) {
+  const bool is_no_secret = !config.tls.configured() && is_loopback(config.metrics);
+  if (config.vm_metrics == "on" || (config.vm_metrics == "auto" && is_no_secret))
+    return figures::exposition_of(recorder.all(figures::this_moment()));
+  return tl::unexpected<std::string>(
+      "this page would name the VMs of all tenants to everybody who reaches this address; "
+      "the node's setting vm-metrics = \"on\" allows that");
 }
 
 }  // namespace blixard::apps

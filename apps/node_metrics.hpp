@@ -2,9 +2,12 @@
 #pragma once
 
 #include <string>
+#include <tl/expected.hpp>
 #include <vector>
 
 #include "metrics/registry.hpp"
+#include "runtime/base/config.hpp"
+#include "runtime/figures/recorder.hpp"
 #include "runtime/net/transport.hpp"
 #include "runtime/routing/buffer_pool.hpp"
 
@@ -18,5 +21,10 @@ namespace blixard::apps {
 /// What the data directory's file system has.
 [[nodiscard]] std::vector<metrics::registry::binding> bind_disk(metrics::registry& r,
                                                                 const std::string& data_dir);
+
+/// The text of /metrics/vms, or why it is not shown. That address asks nobody for a name. So unless
+/// the node was told to, it shows VMs only to those who could have `vm list` without one.
+[[nodiscard]] tl::expected<std::string, std::string> vm_page(const node_config& config,
+                                                             const figures::recorder& recorder);
 
 }  // namespace blixard::apps

@@ -111,11 +111,16 @@ http_answer health_answer(const char* what, const std::function<readiness()>& so
 http_answer answer_to(const http_request& request, const exposer_sources& sources) try {
   if (request.method != "GET" && request.method != "HEAD")
     return {.status = 405, .body = "only GET and HEAD\n"};
-  if (request.path == "/metrics")
-    return {.content_type = "text/plain; version=0.0.4; charset=utf-8", .body = sources.metrics()};
+  constexpr std::string_view samples = "text/plain; version=0.0.4; charset=utf-8";
+  if (request.path == "/metrics") return {.content_type = samples, .body = sources.metrics()};
+  if (request.path == "/metrics/vms" && sources.vms) {
+    auto page = sources.vms();
+    if (!page) return {.status = 403, .body = page.error() + "\n"};
+    return {.content_type = samples, .body = std::move(*page)};
+  }
   if (request.path == "/livez") return health_answer("live", sources.live);
   if (request.path == "/readyz") return health_answer("ready", sources.ready);
-  return {.status = 404, .body = "there are /metrics, /livez and /readyz\n"};
+  return {.status = 404, .body = "there are /metrics, /metrics/vms, /livez and /readyz\n"};
 } catch (const std::exception& failure) {
   return {.status = 500, .body = std::string(failure.what()) + "\n"};
 }

@@ -166,6 +166,11 @@ constexpr std::array settings{
     setting{"metrics", "HOST:PORT", single,
             "address of the HTTP server for Prometheus [127.0.0.1:9464]",
             [](cfg& c, str v) { return store(c.metrics, parse_endpoint(v)); }},
+    setting{"vm-metrics", "auto|on|off", single,
+            "name VMs on /metrics/vms [auto: only without TLS, on loopback]",
+            [](cfg& c, str v) {
+              return store_choice(c.vm_metrics, v, {"auto", "on", "off"});
+            }},
     setting{"name", "NAME", single, "name of this node, for people [node-ID]", set_name},
     setting{"vcpus", "N", single, "processors to offer to VMs [four times the host's]",
             [](cfg& c, str v) { return store(c.vcpus, parse_unsigned(v, 1'000'000)); }},

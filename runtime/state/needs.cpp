@@ -255,6 +255,7 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   if (q.has_vm_explain()) return names(q.vm_explain());
   if (q.has_vm_logs()) return names(q.vm_logs());
   if (q.has_vm_left_logs()) return names(q.vm_left_logs());
+  if (q.has_vm_figures()) return names(q.vm_figures());
   if (q.has_console_read()) return names(q.console_read());
   if (q.has_console_write()) return names(q.console_write());
   const auto& way = q.vm_reach();

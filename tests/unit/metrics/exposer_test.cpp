@@ -116,6 +116,16 @@ TEST_F(exposer_test, metrics_are_those_of_the_registry) {
   EXPECT_THAT(answer, HasSubstr("\nblixard_raft_term 12\n"));
 }
 
+TEST_F(exposer_test, the_page_of_vms_is_shown_or_says_why_not) {
+  using page = tl::expected<std::string, std::string>;
+  const auto open = exposer::start("127.0.0.1:0", {.vms = [] { return page{"web 1\n"}; }});
+  const auto shut = exposer::start("127.0.0.1:0", {.vms = [] { return page{tl::unexpect, "no"}; }});
+  ASSERT_TRUE(open && shut);
+  EXPECT_THAT(get(**open, "/metrics/vms"), EndsWith("\r\n\r\nweb 1\n"));
+  EXPECT_THAT(get(**shut, "/metrics/vms"), StartsWith("HTTP/1.1 403 "));
+  EXPECT_THAT(get(**shut, "/metrics/vms"), EndsWith("\r\n\r\nno\n"));
+}
+
 TEST_F(exposer_test, readyz_gives_the_reasons) {
   const auto e = start();
   EXPECT_THAT(get(*e, "/readyz"), StartsWith("HTTP/1.1 200 OK"));

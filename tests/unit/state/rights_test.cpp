@@ -9,6 +9,7 @@
 
 #include "runtime/state/command_view.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/needs.hpp"
 #include "runtime/state/rights_view.hpp"
 #include "runtime/state/table.hpp"
 #include "tests/unit/state/helpers.hpp"
@@ -374,6 +375,17 @@ TEST_F(locked, viewers_see_no_user_data_and_no_variables) {
     EXPECT_THAT(asks("operator-shop", q).DebugString(), HasSubstr("hush"));
     EXPECT_THAT(asks("viewer-all", q).DebugString(), Not(HasSubstr("hush")));
   }
+}
+
+TEST_F(locked, the_figures_of_a_vm_are_for_those_who_see_it) {
+  const auto hears = [&](const std::string& name) {
+    auto q = written<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
+    *q.mutable_who() = called(name);
+    return f.sm.refusal_of(q, needs::sees_vm).value_or(error{.code = errc::ok}).code;
+  };
+  EXPECT_EQ(hears("viewer-all"), errc::ok);
+  EXPECT_EQ(hears("admin-shop"), errc::not_found);
+  EXPECT_EQ(hears("stranger"), errc::permission_denied);
 }
 
 TEST_F(locked, who_has_an_address_is_not_named_to_another_tenant) {
