@@ -22,6 +22,7 @@
 #include "runtime/repl/format.hpp"
 #include "runtime/repl/task.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/top.hpp"
 #include "runtime/shell/console.hpp"
 #include "runtime/shell/driver.hpp"
 #include "runtime/shell/interruption.hpp"
@@ -87,6 +88,15 @@ std::string text_of(const repl::command_result& r, const repl::invocation& inv) 
   return repl::for_terminal(repl::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
 }
 
+/// In the place of what the terminal shows, and no more than it has room for.
+void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
+  auto text = r.ok() ? text_of(r, inv) : repl::render_failure(r, &inv);
+  if (winsize screen{};
+      ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0 && screen.ws_row > 2 && screen.ws_col > 0)
+    text = repl::first_rows(text, screen.ws_row, screen.ws_col);
+  (void)write_out("\x1b[H\x1b[2J" + text);
+}
+
 /// Shows a result and turns it into the exit code.
 int show(const repl::command_result& r, const repl::invocation* inv, bool json) {
   // Output that cannot be written is noticed at the end of the program.
@@ -120,6 +130,9 @@ int run_one(client::client& client, repl::invocation inv, const std::string& out
     const auto end = shell::run_console(client, inv, {});
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
   }
+  inv = repl::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
+                         std::move(inv));
+  const bool refreshes = inv.spec->act != act;
   const shell::interruption interrupted;
   if (const auto ok = shell::number_nodes(client, inv); !ok)
     return show(repl::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
@@ -128,7 +141,9 @@ int run_one(client::client& client, repl::invocation inv, const std::string& out
   const bool json = shown.value("-o").value_or(output) == "json";
   shell::driver_hooks hooks;
   hooks.stop_fd = interrupted.fd();
-  hooks.partial = [&](const repl::command_result& r) { (void)show(r, &shown, json); };
+  hooks.partial = [&](const repl::command_result& r) {
+    refreshes ? fill_screen(r, shown) : (void)show(r, &shown, json);
+  };
   hooks.note = [&](const std::string& text) {
     std::fputs(repl::for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
   };

@@ -5,11 +5,13 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/figures.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/top.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -227,6 +229,7 @@ const noun& node_noun() {
                    command_spec{"node", "show", node_arg, stale_flag,
                                 "show everything about a node", "node show 2", action::request,
                                 node_show},
+                   node_top_command(),
                    command_spec{"node", "cordon", node_arg, no_flags, "place no new VMs on a node",
                                 "node cordon 2", action::request, cordon<true>},
                    command_spec{"node", "uncordon", node_arg, no_flags,
@@ -249,7 +252,8 @@ const noun& node_noun() {
                    if (is_one(r, inv)) return node_json(items.nodes(0));
                    return page_json("nodes", items.nodes(), node_json, items.truncated(),
                                     items.next());
-                 }}}};
+                 }},
+                node_top_view()}};
   return all;
 }
 

@@ -9,11 +9,13 @@
 #include "messages/limits.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/figures.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/top.hpp"
 #include "runtime/repl/vm_flags.hpp"
 #include "runtime/repl/vm_network.hpp"
 
@@ -277,7 +279,8 @@ const noun& vm_noun() {
                    command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
                                 action::request, vm_list, make_sorted_list},
                    command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
-                                "vm show web", action::request, vm_show},
+                                "vm show web", action::request, vm_show, make_vm_showing},
+                   vm_top_command(), vm_figures_command(),
                    command_spec{"vm", "logs", vm_arg, logs_flags,
                                 "print the last lines of a VM's console", "vm logs web -n 20",
                                 action::follow, vm_logs},
@@ -288,6 +291,8 @@ const noun& vm_noun() {
                                 "say why a VM runs where it runs, or nowhere", "vm explain web",
                                 action::request, vm_explain}},
       .views = {
+          vm_top_view(),
+          vm_figures_view(),
           {pb::Answer::kVmFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
              const auto& vm = r.answer->vm();

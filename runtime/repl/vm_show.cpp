@@ -7,6 +7,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/figures.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/next_start.hpp"
@@ -350,6 +351,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("uuid", uuid_text(vm.uuid()));
   auto out = f.str() + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
+  out += last_day_text(vm.figures());
   return out + history_text(vm.events());
 }
 

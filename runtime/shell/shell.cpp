@@ -29,6 +29,7 @@
 #include "runtime/repl/format.hpp"
 #include "runtime/repl/task.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/top.hpp"
 #include "runtime/shell/console.hpp"
 #include "runtime/shell/driver.hpp"
 #include "runtime/shell/terminal.hpp"
@@ -324,6 +325,7 @@ class shell {
 
   line_end run_command(invocation inv) {
     const auto begin = std::chrono::steady_clock::now();
+    inv = repl::as_run_for({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
     if (const auto ok = number_nodes(port_, inv); !ok) return complain(ok.error());
     const bool watch = inv.spec->act == action::watch;
     task t(std::move(inv), {}, options_.timeout_ms);

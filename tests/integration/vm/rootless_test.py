@@ -83,6 +83,10 @@ class Rootless(Case):
         with self.subTest("from another host, and by a port there"):
             eventually("by its address", lambda: page(other, address))
             eventually("by that port", lambda: page(other, "127.0.0.1:8080") or page(node, f"{PREFIX}2:8080"))
+        with self.subTest("its traffic is counted there"):
+            def traffic():
+                return is_reached() and node.ok("vm", "figures", "web")["figures"]
+            eventually(traffic, lambda: (traffic() or {}).get("network_out_bytes_per_second", 0) > 0)
         with self.subTest("while the daemon is away, and when it is back"):
             node.kill()
             self.assertTrue(is_reached())

@@ -1,0 +1,109 @@
+#!/usr/bin/env python3
+"""What VMs use, between real processes: measured on their nodes, and asked for by way of any node."""
+import json
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import sys
+
+import pexpect
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+sys.path.insert(0, str(ROOT / "tests/integration/cluster"))
+import tls_test  # noqa: E402
+from harness import BIN, PATIENCE, Case, environment, eventually, fetch, main, run  # noqa: E402
+
+MIB = 1 << 20
+NOT_FOUND = 3
+BOOT_SECONDS = 180
+# Its memory and its work are those of a child.
+WORKS = f"""sh -c '{sys.executable} -c "import time
+held = bytes(range(256)) * 200000
+while True: time.sleep(0.05), sum(range(200000))"; true'"""
+
+
+class Tenants(tls_test.TlsCase):
+    def test_top_has_the_vms_of_all_nodes_for_those_who_may_see_them_and_names_a_silent_node(self):
+        nodes = self.tls_cluster(3)
+        eventually("all know rights", lambda: nodes.ok("cluster", "status")["level"] >= 2)
+        at = ("ctl", "--connect", nodes[0].address)
+        root = self.certs.env("node-1")
+        nodes.ok("vm", "create", "db", "--tenant", "shop", "--node", "2", "--memory", "256M", "--command", WORKS)
+        nodes.ok("vm", "create", "ledger", "--tenant", "bank", "--node", "3", "--memory", "32M",
+                 "--command", "sleep 600")
+
+        def top():
+            vms = nodes[0].ok("vm", "top", "--sort", "memory", "--timeout", "30")["vms"]
+            return len(vms) == 2 and all("cpu" in vm["figures"] for vm in vms) and vms[0]["figures"]["cpu"] > 0 and vms
+        db, ledger = eventually("both are measured", top)
+        self.assertEqual([(vm["tenant"], vm["name"], vm["node"]) for vm in (db, ledger)],
+                         [("shop", "db", 2), ("bank", "ledger", 3)])
+        self.assertTrue(48 * MIB < db["figures"]["host_memory_bytes"] < 128 * MIB, db)
+        self.assertLess(ledger["figures"]["host_memory_bytes"], 16 * MIB)
+        self.assertNotRegex(json.dumps(db["figures"]), "network|guest", "a process has neither")
+        hosts = nodes[0].ok("node", "top", "--sort", "name", "--timeout", "30")["nodes"]
+        self.assertEqual([(host["node"], host["vms"]) for host in hosts], [(1, 0), (2, 1), (3, 1)])
+        self.assertTrue(48 * MIB < hosts[0]["figures"]["host_memory_bytes"] < hosts[0]["memory_bytes"])
+
+        past = nodes[0].ok("vm", "figures", "db", "--tenant", "shop")
+        hour, day = (past[period]["figures"]["host_memory_bytes"] for period in ("hour", "day"))
+        self.assertEqual((len(hour), len(day), hour[0], day[0]), (60, 144, None, None))
+        self.assertGreater(max(filter(None, hour)), MIB)
+        shown = re.compile(r"last day: .*\n  cpu .*\n  host memory +\d+M")
+        eventually("vm show has it", lambda: shown.search(run(*at, "vm", "show", "db", "--tenant=shop", env=root)[1]))
+
+        # Once in a pipe, again and again on a terminal.
+        code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=root)
+        self.assertEqual((code, out.count("NAME"), "\x1b" in out), (0, 1, False))
+        screen = pexpect.spawn(BIN, [*at, "vm", "top"], env=environment(**root), timeout=PATIENCE, encoding="utf-8")
+        self.addCleanup(screen.close, force=True)
+        for _ in range(2):
+            screen.expect(r"\x1b\[2J[^\x1b]*shop/db +2 ")
+        screen.sendintr()
+        screen.expect(pexpect.EOF)
+        screen.close()
+        self.assertEqual(screen.signalstatus, signal.SIGINT)
+
+        nodes.ok("access", "grant", "alice", "viewer", "--tenant", "shop")
+        alice = {"BLIXARD_TOKEN": nodes.ok("token", "create", "alice")["word"]}
+        code, out, _ = run(*at, "vm", "top", "--timeout", "30", env=alice)
+        self.assertEqual((code, "shop/db" in out, "ledger" in out), (0, True, False))
+        there, absent = (run(*at, "vm", "figures", name, "--tenant=bank", env=alice) for name in ("ledger", "absent"))
+        self.assertEqual((there[0], there[2].replace("ledger", "absent")), (NOT_FOUND, absent[2]))
+        status, page = fetch(nodes[2].metrics, "/metrics/vms")
+        self.assertEqual((status, "ledger" in page, "vm-metrics" in page), (403, False, True))
+        self.assertNotIn("ledger", fetch(nodes[2].metrics, "/metrics")[1])
+        nodes[1].terminate()
+        nodes[1].start("--vm-metrics", "on")
+        eventually("what was taken over is measured again",
+                   lambda: 'cpu_seconds_total{tenant="shop",vm="db"}' in fetch(nodes[1].metrics, "/metrics/vms")[1])
+
+        nodes[2].suspend()
+        left = nodes[0].ok("vm", "top", "--stale")
+        self.assertIn(3, [node["node"] for node in left["missing"]])
+        self.assertNotIn("ledger", json.dumps(left))
+
+
+class Guest(Case):
+    def test_a_guest_says_how_much_of_its_memory_it_uses(self):
+        if shutil.which("qemu-system-x86_64") is None:
+            self.skipTest("qemu-system-x86_64 is not installed")
+        subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+        nodes = self.cluster(1, "--backend", "qemu")
+        nodes.ok("vm", "create", "web", "--memory", "192M", "--disk", "64M")
+        nodes.ok("wait", "vm", "web", "--timeout", str(BOOT_SECONDS), timeout=BOOT_SECONDS + 5)
+
+        def figures():
+            return nodes.ok("vm", "figures", "web")["figures"]
+        eventually(figures, lambda: "guest_memory_bytes" in figures())
+        now = figures()
+        self.assertTrue(4 * MIB < now["guest_memory_bytes"] < min(192 * MIB, now["host_memory_bytes"]), now)
+        self.assertLess(now["disk_stored_bytes"], MIB, "nothing was written")
+        self.assertNotIn("disk_full_percent", now, "it has no agent")
+
+
+if __name__ == "__main__":
+    main()
