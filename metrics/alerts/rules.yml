@@ -177,3 +177,37 @@ groups:
             It gets the lost part from the other nodes, which takes minutes at most. If that does not end, the others
             are away or their logs do not reach back far enough: `journalctl -u blixard` says so. Check the disk that
             lost the data.
+  # These need /metrics/vms. A VM's series end on one node and begin on another when it moves, and pause while its node
+  # restarts: max_over_time bridges that.
+  - name: blixard-vms
+    rules:
+      - alert: BlixardVmUnwell
+        expr: >-
+          max by (cluster, tenant, vm) (max_over_time(blixard_vm_well[2m])) == 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} fails its health check"
+          description: >-
+            It has not passed its check for five minutes, and gets no clients by its name or its published ports.
+            `blixard vm show NAME --tenant T` says what the check has found.
+      - alert: BlixardVmDiskFillsUp
+        expr: >-
+          max by (cluster, tenant, vm, mountpoint) (blixard_vm_filesystem_used_bytes / blixard_vm_filesystem_size_bytes) > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.mountpoint }} in VM {{ $labels.tenant }}/{{ $labels.vm }} is {{ $value | humanizePercentage }} full"
+          description: >-
+            `blixard vm figures NAME --tenant T` shows how fast it has grown. Delete files in the guest, or make the
+            disk larger (`blixard disk set`) and then the file system on it.
+      - alert: BlixardVmLacksCopy
+        expr: >-
+          max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m]))
+        for: 55m
+        labels: {severity: warning}
+        annotations:
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had too few copies of its disks for an hour: {{ $value }}"
+          description: >-
+            With one copy, the loss of that host loses the data. `blixard vm show NAME --tenant T` says which copy is
+            behind, or that no node has room for one. Bring its node back, or free disk space on another one.

@@ -4,10 +4,12 @@
 Needs BLIXARD_BIN (ctest sets it), and Debian's prometheus package for prometheus and promtool. Every
 wait polls to a deadline; everything listens on 127.0.0.1; only processes started here are ended.
 """
+import http.server
 import json
 import os
 import pathlib
 import queue
+import re
 import shutil
 import signal
 import socket
@@ -21,7 +23,9 @@ import urllib.parse
 import urllib.request
 
 BLIXARD = os.environ["BLIXARD_BIN"]
-DASHBOARD = pathlib.Path(__file__).resolve().parents[3] / "metrics/alerts/dashboard.json"
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+DASHBOARD = ROOT / "metrics/alerts/dashboard.json"
+RULES = ROOT / "metrics/alerts/rules.yml"
 DEADLINE_SECONDS = 60
 KEYS = 20
 
@@ -93,17 +97,34 @@ class Node:
         self.log.close()
 
 
-class Prometheus:
-    """A Prometheus that scrapes the given addresses every second."""
+class ExamplePage(http.server.BaseHTTPRequestHandler):
+    """/metrics/vms of a node whose VM has what no process has: a guest, an agent, links, copies. A unit test
+    compares that file with what a node writes."""
 
-    def __init__(self, folder, targets):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Type", "text/plain; version=0.0.4")
+        self.end_headers()
+        self.wfile.write((ROOT / "tests/unit/figures/page.txt").read_bytes())
+
+    def log_message(self, *_):
+        pass
+
+
+class Prometheus:
+    """A Prometheus that scrapes the given addresses every second; of `example` only the VMs."""
+
+    def __init__(self, folder, targets, example):
         with socket.create_server(("127.0.0.1", 0)) as free:
             self.address = f"127.0.0.1:{free.getsockname()[1]}"
         config = folder / "prometheus.yml"
         # JSON is YAML.
         config.write_text(json.dumps({
             "global": {"scrape_interval": "1s", "scrape_timeout": "1s"},
-            "scrape_configs": [{"job_name": "blixard", "static_configs": [{"targets": targets}]}]}))
+            "scrape_configs": [
+                {"job_name": "blixard", "static_configs": [{"targets": targets}]},
+                {"job_name": "blixard-vms", "metrics_path": "/metrics/vms",
+                 "static_configs": [{"targets": [*targets, example]}]}]}))
         subprocess.run(["promtool", "check", "config", config], check=True, stdout=subprocess.DEVNULL)
         self.log = open(folder / "prometheus.log", "wb")
         self.process = subprocess.Popen(
@@ -143,7 +164,12 @@ class PrometheusTest(unittest.TestCase):
             cls.addClassCleanup(node.close)
             cls.nodes.append(node)
         eventually("all nodes are ready", lambda: all(node.is_ready() for node in cls.nodes))
-        cls.prometheus = Prometheus(cls.folder, [node.metrics for node in cls.nodes])
+        example = http.server.HTTPServer(("127.0.0.1", 0), ExamplePage)
+        threading.Thread(target=example.serve_forever, daemon=True).start()
+        cls.addClassCleanup(example.server_close)
+        cls.addClassCleanup(example.shutdown)
+        cls.prometheus = Prometheus(cls.folder, [node.metrics for node in cls.nodes],
+                                    f"127.0.0.1:{example.server_port}")
         cls.addClassCleanup(cls.prometheus.close)
         for key in range(KEYS):
             subprocess.run([BLIXARD, "ctl", "--connect", cls.nodes[key % 3].bind,
@@ -161,9 +187,10 @@ class PrometheusTest(unittest.TestCase):
 
     def test_1_all_nodes_are_scraped(self):
         self.becomes('sum(up{job="blixard"})', 3)
+        self.becomes('sum(up{job="blixard-vms"})', 4)
         _, body = get(self.prometheus.address, "/api/v1/targets")
         targets = json.loads(body)["data"]["activeTargets"]
-        self.assertEqual([target["lastError"] for target in targets], ["", "", ""])
+        self.assertEqual([target["lastError"] for target in targets], [""] * 7)
 
     def test_1_there_is_one_leader_and_all_agree_on_it(self):
         self.becomes("sum(blixard_raft_is_leader)", 1)
@@ -216,9 +243,21 @@ class PrometheusTest(unittest.TestCase):
             for target in panel.get("targets", []):
                 with self.subTest(panel["title"]):
                     self.holds(target["expr"].replace("$cluster", ".*"))
+        self.becomes('blixard_vm_running{tenant="default",vm="shown"}', 1)
+        self.holds('blixard_vm_host_memory_bytes{vm="shown"} > 1e5')
+        self.holds('rate(blixard_vm_cpu_seconds_total{vm="shown"}[1m]) < 0.5')
+        self.assertEqual(self.prometheus.ask('blixard_vm_network_sent_bytes_total{vm="shown"}'), [])
+        self.check_with_promtool("/metrics/vms")
         subprocess.run([BLIXARD, "ctl", "--connect", self.nodes[0].bind, "vm", "delete", "shown"],
                        check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         self.becomes("sum(blixard_cluster_vms)", 0)
+        self.becomes("count(blixard_vm_running)", 1)
+
+    def test_1_each_alert_about_a_vm_finds_the_one_that_is_in_trouble(self):
+        conditions = re.findall(r"expr: >-\n +(.*\btenant, vm\b.*)", RULES.read_text())
+        self.assertEqual(len(conditions), 3)
+        for condition in conditions:
+            self.holds(f'({condition}) and on (tenant, vm) blixard_vm_running{{tenant="shop",vm="db"}}')
 
     def test_1_processes_and_build_are_described(self):
         self.becomes("count(count by (version) (blixard_build_info))", 1)
@@ -229,8 +268,11 @@ class PrometheusTest(unittest.TestCase):
         self.holds('sum(blixard_cache_entries{cache="summary"}) >= 0')
 
     def test_1_promtool_finds_nothing_to_criticise(self):
+        self.check_with_promtool("/metrics")
+
+    def check_with_promtool(self, path):
         for node in self.nodes:
-            status, text = get(node.metrics, "/metrics")
+            status, text = get(node.metrics, path)
             self.assertEqual(status, 200)
             checked = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
@@ -241,7 +283,7 @@ class PrometheusTest(unittest.TestCase):
                      for node in self.nodes}
         [leader] = [node for node in self.nodes if is_leader[node.number]]
         leader.kill()
-        self.becomes("sum(up)", 2)
+        self.becomes('sum(up{job="blixard"})', 2)
         self.becomes("sum(blixard_raft_is_leader)", 1)
         self.becomes("sum(blixard_raft_has_leader)", 2)
         for node in self.nodes:
