@@ -203,7 +203,7 @@ groups:
             disk larger (`blixard disk set`) and then the file system on it.
       - alert: BlixardVmLacksCopy
         expr: >-
-          max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m]))
+          max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m])) unless on (cluster) max by (cluster) (sum by (cluster, instance) (blixard_cluster_nodes{state!="left"})) == 1
         for: 55m
         labels: {severity: warning}
         annotations:
