@@ -32,9 +32,9 @@ class Vm;
 namespace blixard::figures {
 
 inline constexpr std::uint64_t measure_every_ms = 5'000;
-/// Guests are asked less often: each question wakes QEMU and the guest.
-inline constexpr std::uint64_t guest_memory_every_ms = 30'000;
-inline constexpr std::uint64_t guest_files_every_ms = 60'000;
+/// Guests are asked less often: each question wakes QEMU and the guest, for half a millisecond.
+inline constexpr std::uint64_t guest_memory_every_ms = 60'000;
+inline constexpr std::uint64_t guest_files_every_ms = 120'000;
 /// What was not heard again within so many of its turns is not known any more.
 inline constexpr std::uint64_t fresh_for_turns = 3;
 

@@ -1,6 +1,6 @@
 // What figures cost a node, as the share of one processor (`percent`): all that it does for them in
-// a minute, of real processes and files, with a scrape of /metrics/vms every 15 s. The target for
-// 300 VMs is 1 %. What QEMU and the guests spend on their answers is not in it.
+// two minutes, of real processes and files, with a scrape of /metrics/vms every 15 s. The target
+// for 300 VMs is 1 %. What QEMU and the guests spend on their answers is not in it.
 #include <benchmark/benchmark.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -22,7 +22,6 @@
 namespace blixard::figures {
 namespace {
 
-constexpr std::uint64_t minute_ms = 60'000;
 constexpr std::uint64_t scrape_every_ms = 15'000;
 constexpr std::string_view balloon_line =
     R"({"return": {"stats": {"stat-htlb-pgalloc": 0, "stat-swap-out": 0, "stat-available-memory": )"
@@ -86,7 +85,7 @@ void hear_guests(recorder& node, std::uint64_t count, moment now) {
   }
 }
 
-void a_minute(benchmark::State& state) {
+void two_minutes(benchmark::State& state) {
   const crowd processes{state.range(0)};
   const bool has_guests = state.range(1) != 0;
   recorder node{"/"};
@@ -102,7 +101,7 @@ void a_minute(benchmark::State& state) {
   moment now;
   const auto began_ns = time_of(CLOCK_THREAD_CPUTIME_ID);
   for ([[maybe_unused]] auto turn : state)
-    for (std::uint64_t passed = 0; passed < minute_ms; passed += measure_every_ms) {
+    for (std::uint64_t passed = 0; passed < guest_files_every_ms; passed += measure_every_ms) {
       now.steady_ms += measure_every_ms;
       if (has_guests) hear_guests(node, count, now);
       node.measure(now);
@@ -112,7 +111,7 @@ void a_minute(benchmark::State& state) {
   state.counters["percent"] = 100 * spent_ms / static_cast<double>(now.steady_ms);
   CHECK(is_known(now_of(node.all(now).back().figures, pb::Figure::CPU)));
 }
-BENCHMARK(a_minute)
+BENCHMARK(two_minutes)
     ->ArgNames({"vms", "guests"})
     ->ArgsProduct({{3, 300}, {0, 1}})
     ->Unit(benchmark::kMillisecond);
