@@ -228,20 +228,16 @@ std::string tokens_text(const command_result& r, const invocation& inv, std::siz
   }
   text_table table({"ID", "FOR", "ENDS", "MADE BY", "USED FROM"});
   for (const auto& t : tokens.items())
-    table.add({t.id(), bearer_text(t), format_utc(t.ends_ms()), t.by(),
+    table.add({t.id(), bearer_text(t), format_utc(t.ends_ms()),
+               t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
                dash_if(t.used_from().empty(), t.used_from())});
   return table.str() + more_text(tokens.truncated(), tokens.next());
 }
 
 json token_json(const pb::Token& t) {
-  return {{"id", t.id()},
-          {"name", t.name()},
-          {"node", t.host()},
-          {"by", t.by()},
-          {"created_ms", t.created_ms()},
-          {"ends_ms", t.ends_ms()},
-          {"used_ms", t.used_ms()},
-          {"used_from", t.used_from()}};
+  return {{"id", t.id()},           {"name", t.name()},       {"node", t.host()},
+          {"by", t.by()},           {"parent", t.parent()},   {"created_ms", t.created_ms()},
+          {"ends_ms", t.ends_ms()}, {"used_ms", t.used_ms()}, {"used_from", t.used_from()}};
 }
 
 json tokens_json(const command_result& r, const invocation* inv) {

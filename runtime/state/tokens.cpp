@@ -29,19 +29,9 @@ constexpr std::int64_t invitation_kept_ms = day_ms;
 
 const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
 
-// pb::Token.by: "alice"; or "alice with token 7f3a9c", where that one is of the same name. Such a
-// token goes with the one that it was made with.
-constexpr std::string_view made_with = " with token ";
-
-std::string_view maker_of(const pb::Token& token) {
-  return std::string_view{token.by()}.substr(0, token.by().find(made_with));
-}
-
 /// Null: it was made with none, or that one has ended long ago.
 const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
-  const auto at = token.by().find(made_with);
-  const auto* parent =
-      at == std::string::npos ? nullptr : all.find(token.by().substr(at + made_with.size()));
+  const auto* parent = all.find(token.parent());
   return parent != nullptr && parent->name() == token.name() ? parent : nullptr;
 }
 
@@ -76,7 +66,7 @@ bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& wh
              const rights& has) {
   if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
   // Whoever else gives that name a role, its maker can take it back.
-  if (!who.name().empty() && maker_of(token) == who.name()) return true;
+  if (!who.name().empty() && token.by() == who.name()) return true;
   judge j{who, has};
   speaks_for(t, token.name(), {}, j);
   return !j.refusal();
@@ -161,7 +151,7 @@ void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& a
   if (own != nullptr && own->name() == wanted.name() &&
       w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN) {
     token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
-    token.set_by(who.name() + std::string{made_with} + own->id());
+    token.set_parent(own->id());
   }
   forget_ended(w, wanted.name());
   *answer.mutable_tokens()->add_items() = without_hash(token);
@@ -211,7 +201,7 @@ std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb:
   tokens(t).items().for_each([&](const token_table::item& i) {
     if (why || i.message->name() != grant.name() || i.message->ends_ms() <= now_ms) return;
     const auto& first = *line_of(tokens(t), *i.message).back();
-    const std::string maker{maker_of(first)};
+    const auto& maker = first.by();
     const bool is_root = !is_dns_label(maker);
     if (is_root || maker == grant.name() || has_it(maker)) return;
     why = make_error(errc::invalid_state,

@@ -430,7 +430,8 @@ TEST_F(locked, a_token_takes_with_it_those_that_were_made_with_it) {
   const auto apart = does(who, token_for("viewer-shop", 2)).tokens().items(0);
   who.set_token(first.id());
   const auto second = does(who, token_for("viewer-shop", 3)).tokens().items(0);
-  EXPECT_EQ(second.by(), "viewer-shop with token " + first.id());
+  EXPECT_EQ(second.by(), "viewer-shop");
+  EXPECT_EQ(second.parent(), first.id());
   who.set_token(second.id());
   ASSERT_EQ(code_of(does(who, token_for("viewer-shop", 4))), errc::ok);
   done("token_revoke: '" + first.id() + "'");
