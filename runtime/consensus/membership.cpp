@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
 #include "runtime/base/exit_code.hpp"
@@ -15,6 +16,14 @@ namespace {
 // (ten ticks) ago, which under load is many more entries: it would not slow commits down.
 constexpr std::uint64_t promote_lag_entries = 100;
 constexpr std::size_t told_max = 1000;  // strangers that are remembered
+
+/// For the change's events.
+pb::NodeAddress asked_by(const pb::AdminRequest& request) {
+  pb::NodeAddress context;
+  if (request.has_who()) *context.mutable_who() = request.who();
+  context.set_time_ms(request.time_ms());
+  return context;
+}
 
 }  // namespace
 
@@ -69,7 +78,7 @@ std::optional<error> membership::why_not_join(const pb::AdminRequest& request) c
 void membership::join(const origin& from, const pb::AdminRequest& request) {
   if (const auto why = why_not_join(request)) return b_.to.refuse(from, *why);
   const auto& wish = request.join();
-  pb::NodeAddress context;
+  auto context = asked_by(request);
   context.set_node(wish.node());
   context.set_address(wish.address());
   if (wish.witness() && wish.itself()) context.set_disk(wish.disk());
@@ -152,7 +161,7 @@ void membership::remove(const admin_request& request, node_id id) {
   if (id == b_.core.id() && !leaving_.frame && hand_over())
     leaving_ = {request.from, request.frame, b_.ticks + 2 * b_.how.election_ticks};
   else
-    remove_member(request.from, id);
+    remove_member(request.from, *request.frame, id);
 }
 
 // Whoever leads now takes this node out of the configuration; this node, if nobody wanted to lead.
@@ -161,13 +170,15 @@ void membership::leave() {
   if (!b_.core.is_leader()) return b_.to.route(from, frame);
   // Others may have been removed, or lost, while it waited.
   if (const auto why = why_not_remove(b_.core.id())) return b_.to.refuse(from, *why);
-  remove_member(from, b_.core.id());
+  remove_member(from, *frame, b_.core.id());
 }
 
 // Its VMs may still run until its lease ends: from here on it gets no grant, and the leader gives
 // them free once the end is certain.
-void membership::remove_member(const origin& from, node_id id) {
-  change(from, {.changes = {{raft::conf_op::remove, id}}});
+void membership::remove_member(const origin& from, const frame& request, node_id id) {
+  pb::AdminRequest asked;
+  CHECK(parse(asked, request.body()));  // it was when it came
+  change(from, {.changes = {{raft::conf_op::remove, id}}, .context = to_slice(asked_by(asked))});
 }
 
 // ---------------------------------------------------------------- handing over

@@ -49,7 +49,7 @@ class membership {
   [[nodiscard]] std::optional<error> why_not_join(const pb::AdminRequest& request) const;
   [[nodiscard]] std::optional<error> why_not_remove(node_id id) const;
   void leave();
-  void remove_member(const origin& from, node_id id);
+  void remove_member(const origin& from, const frame& request, node_id id);
 
   basis& b_;
   electorate electorate_;

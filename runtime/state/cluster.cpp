@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "runtime/state/condition.hpp"
+#include "runtime/state/events.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
@@ -74,6 +75,7 @@ void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& a
     give_range(w, cluster);
   }
   all.set_level(wanted.level());
+  note(w, {"cluster"}, words::make_reason(words::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
   if (now < give_back_level && wanted.level() >= give_back_level) number_all_stays(all);
 }
 

@@ -183,6 +183,9 @@ void fleet::put_vm(pb::Vm vm) {
   vms_.put(item);
   names_.put(now);
   note(id);
+  if (changes_ != nullptr && !now->events().empty() &&
+      now->events().rbegin()->index() == index_.value())
+    replaced_.vms.push_back({old, now});
   index(old.get(), now.get());
   const bool same_needs = old && needs_of(*old) == needs_of(*now) &&
                           needs_here(*old) == needs_here(*now) &&
@@ -245,6 +248,7 @@ void fleet::remove_vm(vm_id id) {
   remember(*gone.vm);
   charge(*gone.vm, sign::minus);
   names_.erase(vm_name_order::key_of(gone.vm));
+  if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
   note(id);
   moved(seat_of(*gone.vm) || !copies_beside_seat(*gone.vm).empty());
 }
@@ -363,7 +367,8 @@ void fleet::put_node(pb::Node node) {
   }
   now.id = id;
   now.capacity = from_proto(node.capacity());
-  now.facts = std::make_shared<const pb::Node>(std::move(node));
+  auto before = std::exchange(now.facts, std::make_shared<const pb::Node>(std::move(node)));
+  if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.facts});
   now.facts_hash = hash(*now.facts);
   count_node(now, sign::plus);
   sum_ += hash(now);

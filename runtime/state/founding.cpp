@@ -16,7 +16,10 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/planted_founding.hpp"
+#include "runtime/base/planted_rights.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/event_record.hpp"
+#include "runtime/state/events.hpp"
 #include "runtime/state/founding.hpp"
 #include "runtime/state/hosts.hpp"
 #include "runtime/state/reasons.hpp"
@@ -164,11 +167,21 @@ void machine::begin_cluster(const founding& how) {
     if (planted(founding_bug::numbers_by_state)) return known + founding_gap;
     return first_number(known, how.unix_ms);
   };
+  const auto last = t.applied;
   t.applied = log_index{begin(t.applied.value())};
   t.applied_term = t.applied_term.next();
   if (!planted(founding_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);
-  t.vms_and_nodes.begin(t.applied, nullptr);
+  t.who.Clear();
+  t.time_ms = how.unix_ms;
+  if (planted(rights_bug::events_not_in_backup)) std::get<event_table>(t.all) = {};
+  changes made;
+  t.vms_and_nodes.begin(t.applied, &made);
   founder{at_work{t}, how}.run();
+  t.vms_and_nodes.begin(t.applied, nullptr);
+  note(at_work{t}, {"cluster", {}, {}, how.member.value()},
+       make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
+                   {how.member.value(), last.value()}));
+  record_events(t, 0);
   pb::ClusterSettings others;
   others.set_name(former_nodes);
   if (!how.others_are_off && !planted(founding_bug::unknown_leases_forgotten))

@@ -6,6 +6,7 @@
 
 #include "messages/limits.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/rights.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/text_events.hpp"
 
@@ -73,6 +74,14 @@ void note(pb::Vm& vm, const moment& now, reason why) {
     return event.set_text(bounded(words::say(why, now.level), limits::vm_event_max_bytes));
   shorten(why);
   *event.mutable_why() = std::move(why);
+  // What the command does next to the VM, such as to place it, is the cluster's doing.
+  const int count = vm.events_size();
+  const bool is_first = count == 1 || vm.events(count - 2).index() != now.index.value();
+  if (!is_first || now.who == nullptr) return;
+  if (now.who->node() != 0)
+    event.set_who(name_of(*now.who));
+  else if (!now.who->name().empty())
+    event.set_who(bounded(now.who->name(), limits::name_max_bytes));
 }
 
 void note(pb::Vm& vm, const moment& now, reason::Code code) { note(vm, now, make_reason(code)); }

@@ -10,6 +10,7 @@
 
 #include "messages/uuid.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/state/command_events.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
@@ -273,6 +274,7 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
                   label(*old) + " is in use: disk " + quote(disk) +
                       worded(" has yet to be created from it", " is still to be made of it"),
                   "delete the disk first");
+  note_deletion(*this);
   table().erase(name);
   answer.mutable_done();
 }

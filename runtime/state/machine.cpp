@@ -10,6 +10,7 @@
 #include "runtime/base/heap.hpp"
 #include "runtime/base/planted_rights.hpp"
 #include "runtime/state/condition.hpp"
+#include "runtime/state/event_record.hpp"
 #include "runtime/state/host_view.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/node_names.hpp"
@@ -101,8 +102,10 @@ void machine::tables::apply(const entry& e, applied_result& out) {
   out.answer->set_term(e.term.value());
   if (e.kind == entry_kind::conf) {
     pb::ConfChange change;
-    if (change.ParseFromArray(e.data.data(), static_cast<int>(e.data.size())))
+    if (change.ParseFromArray(e.data.data(), static_cast<int>(e.data.size()))) {
+      begin_change(*this, change);
       learn_members(at_work{*this}, change);
+    }
     out.answer->mutable_done();
   } else if (e.data.empty()) {
     out.answer->mutable_done();
@@ -111,6 +114,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     complete(vms_and_nodes.inventory(), *out.answer);
   }
   vms_and_nodes.begin(e.index, nullptr);
+  if (may_leave_events(*this)) record_events(*this, out.answer->error());
   sort_unique(out.changed.vms);
   sort_unique(out.changed.nodes);
 }
@@ -139,6 +143,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
       CHECK(answer.ParseFromString(*known.answer));
       if (known.words) CHECK(answer.MergeFromString(*known.words));
       out.duplicate = true;
+      if (planted(rights_bug::event_for_repeat)) is_judged = !view_kv_put(e.data);
       break;
     case session_table::verdict::another:
       refuse(answer, errc::conflict,
@@ -188,6 +193,8 @@ void machine::tables::dispatch(const pb::Command& c, applied_result& out) {
   who = c.who();
   judge j{who, of_asker};
   rule->needs(*this, c, j);
+  is_judged = true;
+  lacked = j.lacks();
   if (const auto& why = j.refusal()) return refuse(*out.answer, why->code, why->message, why->hint);
   rule->run(at_work{*this}, c, out);
 }

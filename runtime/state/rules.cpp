@@ -6,6 +6,7 @@
 
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/state/command_events.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/reach.hpp"
@@ -93,6 +94,7 @@ void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) 
   const auto* rule = rules(w.tables).find(name);
   if (rule == nullptr || !w.tables.of_asker.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
+  note_deletion(w);
   std::get<rule_table>(w.tables.all).erase(name);
   answer.mutable_done();
 }

@@ -3,6 +3,7 @@
 #include <string_view>
 
 #include "runtime/base/units.hpp"
+#include "runtime/words/events.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/text.hpp"
 
@@ -454,6 +455,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   const std::string cause = why.has_because() ? v.say(why.because()) : std::string{};
   std::string out = level < codes_level ? as_released(v, why) : std::string{};
   if (out.empty()) out = of_run(v, why, cause);
+  if (out.empty()) out = of_event(v, why);
   if (out.empty()) out = of_place(v, why, cause);
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);

@@ -1,5 +1,6 @@
 #include "runtime/words/shown.hpp"
 
+#include "runtime/words/events.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::words {
@@ -16,10 +17,7 @@ void put_words(google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected, con
 }
 
 void put_words(pb::VmEvent& event, const namer& names) {
-  if (!event.has_why()) return;
-  auto text = say(event.why(), limits::level, names);
-  if (event.times() > 1) text += " [" + std::to_string(event.times()) + " times]";
-  event.set_text(std::move(text));
+  if (event.has_why()) event.set_text(say_times(event.why(), event.times(), names));
 }
 
 }  // namespace
