@@ -408,6 +408,7 @@ void router::dispatch_again(reroute& r) {
 
 void router::start_local(local_request& request) {
   const auto& h = request.frame->header();
+  if (!request.reply_to && h.request == note_offered) return take_note(*request.frame);
   if (local_.size() >= local_max) {
     overloaded_count_.add();
     tell({std::move(request.reply_to), h.request},
@@ -490,6 +491,7 @@ void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
 }
 
 void router::tell(const local_asker& asker, const frame_ptr& answer) {
+  if (!asker.who && asker.request == note_proposed) return note_answered(*answer);
   if (!asker.who) return looked_ahead(*answer);
   caf::anon_send(caf::actor_cast<caf::actor>(asker.who), local_answer{asker.request, answer});
 }
@@ -633,6 +635,7 @@ void router::tick() {
   release_held();  // a leader that was known but not connected may be by now
   watch_door();
   watch_keys();
+  propose_note();
   publish_links();
 }
 

@@ -32,6 +32,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "actors/audit.hpp"
 #include "actors/door.hpp"
 #include "actors/hosted.hpp"
 #include "actors/links.hpp"
@@ -104,7 +105,7 @@ class router final : public hosted<router_actor::base> {
     bool is_command = false;
   };
   struct local_asker {
-    caf::strong_actor_ptr who;  // null: the door
+    caf::strong_actor_ptr who;  // null: the door, or a note
     request_id request;
   };
   /// A request that another node is working on.
@@ -188,6 +189,14 @@ class router final : public hosted<router_actor::base> {
   void doubt_by_configuration();
   void watch_keys();
 
+  // --- router_audit.cpp
+  [[nodiscard]] frame_ptr signed_admin(const pb::Who* who, frame_ptr f);
+  void note_denial(const visitor& v, const frame& f, state::subject about);
+  void leave_note(const pb::Event& note);
+  void take_note(const frame& offered);
+  void propose_note();
+  void note_answered(const frame& answer);
+
   // --- router_door.cpp
   [[nodiscard]] bool is_from_member(const arrival& a);
   void follow_rights();
@@ -246,6 +255,8 @@ class router final : public hosted<router_actor::base> {
   std::uint64_t owed_ns_ = 0;
   bool lags_ = false;
   slow_lane slow_;
+  audit_notes notes_;
+  bool notes_have_room_ = true;
   std::vector<metrics::registry::binding> bindings_;
   metrics::counter forwarded_count_;
   metrics::counter overloaded_count_;

@@ -156,7 +156,9 @@ void router::let_in(guest& g, arrival a, subject about) {
   const auto least = about == subject::key_read ? pb::ROLE_VIEWER : pb::ROLE_OPERATOR;
   if (!is_about_keys(about) || g.in_all < least || lags_) {
     if (const auto why = why_not_now(g, *a.frame, about)) return turn_away(a, *why);
-    if (g.is_told && kind != frame_kind::admin && !is_about_keys(about))
+    if (kind == frame_kind::admin)
+      a.frame = signed_admin(g.is_told ? &g.who : nullptr, std::move(a.frame));
+    else if (g.is_told && !is_about_keys(about))
       a.frame = signed_by(g.signature, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
@@ -180,6 +182,8 @@ std::optional<error> router::why_not_now(guest& g, const frame& f, subject about
                       "ask another node");
   if (auto why = why_not(door_, g, f, about)) {
     denied_count_.add();
+    if (g.is == visitor::kind::named && why->code == errc::permission_denied)
+      note_denial(g, f, about);
     return why;
   }
   if (!is_command(kind) || is_about_keys(about) || slow_.empty()) return std::nullopt;
@@ -211,16 +215,17 @@ frame_ptr router::signed_by_this_node(frame_ptr f) {
   follow_rights();
   const auto kind = f->header().kind;
   const auto level = facts_.level.load(std::memory_order_relaxed);
-  if (level < state::rights_level || kind == frame_kind::admin ||
-      (!door_.has_tls && !door_.are_rights_in_force()))
-    return f;
+  const bool is_told =
+      level >= state::rights_level && (door_.has_tls || door_.are_rights_in_force());
+  pb::Who itself;
+  itself.set_node(facts_.self.value());
+  itself.set_via(facts_.self.value());
+  if (kind == frame_kind::admin) return signed_admin(is_told ? &itself : nullptr, std::move(f));
+  if (!is_told) return f;
   const auto about = state::subject_of(kind, f->body());
   if ((about != subject::other && about != subject::rights) ||
       (is_command(kind) && state::judge_client_command(kind, f->body(), level) != errc::ok))
     return f;
-  pb::Who itself;
-  itself.set_node(facts_.self.value());
-  itself.set_via(facts_.self.value());
   return signed_by(itself.SerializeAsString(), unix_time_ms(), *f);
 }
 

@@ -142,6 +142,8 @@ void state_reader::evaluate(const origin& from, const frame_ptr& query, answers&
 }
 
 void state_reader::end_turn() {
+  if (!followers_.empty() && machine_.last_event_index() != followed_to_)
+    serve_followers(net::monotonic_ns());
   answers out;
   reads_.end_turn(net::monotonic_ns(),
                   [&](const read_request& r) { evaluate(r.from, r.query, out); });
@@ -199,7 +201,9 @@ void state_reader::answer_query(const origin& from, const pb::Query& q, const fr
   const auto* special = rule_of(q.q_case());
   if (facts_.witness && (special == nullptr || special->it_uses == uses::data))
     return refuse(from, no_data());
-  if (const auto why = refusal_of(q, special)) {
+  const auto why = refusal_of(q, special);
+  if (!q.has_kv_get()) note_read(from, q, frame, why ? why->code : errc::ok);
+  if (why) {
     pb::Answer
         a;  // as any other refusal of the state's: what is hidden looks like what is not there
     state::refuse(a, why->code, why->message, why->hint);
@@ -209,6 +213,7 @@ void state_reader::answer_query(const origin& from, const pb::Query& q, const fr
     return;
   }
   if (special != nullptr) return (this->*special->answer)(from, q, frame);
+  if (q.has_event_list() && waits_for_events(from, q, frame)) return;
   ask_state(from, q, frame, out);
 }
 
@@ -619,6 +624,7 @@ void state_reader::entry_applied() {
 void state_reader::expire(std::uint64_t now_ns) {
   std::erase_if(digests_, [&](const waiting_digest& w) { return w.from.is_late(now_ns); });
   reads_.expire(now_ns);
+  if (!followers_.empty()) serve_followers(now_ns);
 }
 
 }  // namespace blixard::actors

@@ -57,6 +57,21 @@ class state_reader {
     origin from;
   };
 
+  static constexpr std::size_t followers_max = 1024;
+  struct follower {
+    origin from;
+    frame_ptr query;  // that does not wait
+    log_index after;
+    std::uint64_t until_ns = 0;
+  };
+
+  // --- state_reader_events.cpp
+  /// True: it is taken care of.
+  [[nodiscard]] bool waits_for_events(const origin& from, const pb::Query& q,
+                                      const frame_ptr& frame);
+  void serve_followers(std::uint64_t now_ns);
+  void note_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
+
   void serve(const origin& from, const frame_ptr& query, answers& out);
   void evaluate(const origin& from, const frame_ptr& query, answers& out);
   void begin_list(list_read r, answers& out);
@@ -114,6 +129,8 @@ class state_reader {
   const state::machine& machine_;
   read_turns reads_;
   std::vector<waiting_digest> digests_;  // for an index that is not applied yet; bounded
+  std::vector<follower> followers_;
+  log_index followed_to_;  // the last event when they were looked at
   backups backups_{to_, facts_};
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
 };

@@ -4,5 +4,6 @@ blixard_test(actors_test
     snapshot_worker_test.cpp vital_test.cpp vm_operations_test.cpp vm_test.cpp wal_test.cpp
   ALONE door_test.cpp
   LINK blixard_actors)
+blixard_test(actors_audit_test SOURCES audit_test.cpp LINK blixard_actors)
 blixard_test(actors_allocation_test SOURCES forward_allocation_test.cpp status_lock_test.cpp
   LINK blixard_actors blixard_bench_support)

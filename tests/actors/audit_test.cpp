@@ -1,0 +1,101 @@
+// Notes for the audit: which reads leave one, how often, and that they are bounded.
+#include "actors/audit.hpp"
+
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "messages/cluster.pb.h"
+#include "messages/proto.hpp"
+
+namespace blixard::actors {
+namespace {
+
+/// Empty: none.
+std::string note_for(const std::string& query) {
+  pb::Query q;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(query, &q)) << query;
+  pb::Event note;
+  if (!describe(q, node_id{2}, note)) return {};
+  return note.name() + " " + note.why().ShortDebugString();
+}
+
+pb::Event typed(const std::string& who, const std::string& vm, std::uint32_t error = 0) {
+  pb::Event note;
+  note.mutable_who()->set_name(who);
+  note.set_name(vm);
+  note.set_error(error);
+  note.mutable_why()->set_code(pb::Why::TYPED_ON_CONSOLE);
+  return note;
+}
+
+/// Proposes all that waits: "alice web, bob db, ".
+std::string taken(audit_notes& notes, std::uint64_t now_ns) {
+  std::string out;
+  while (const auto bytes = notes.next(now_ns)) {
+    pb::Command c;
+    EXPECT_TRUE(parse(c, *bytes));
+    out += c.who().name() + " " + c.event_note().name() + ", ";
+    notes.answered(true, now_ns);
+  }
+  return out;
+}
+
+TEST(audit, reads_that_matter_have_a_note_without_what_was_typed_or_passed) {
+  EXPECT_EQ(note_for("console_write { name: 'db' data: 'hush' }"), "db code: TYPED_ON_CONSOLE");
+  EXPECT_EQ(note_for("guest_exec { name: 'db' argv: 'login' argv: 'hush' }"),
+            "db code: RAN_IN_GUEST names: \"login\"");
+  EXPECT_EQ(note_for("guest_file { name: 'db' path: '/a' data: 'hush' }"),
+            "db code: WROTE_IN_GUEST names: \"/a\"");
+  EXPECT_EQ(note_for("guest_file { name: 'db' path: '/a' read_bytes: 9 }"),
+            "db code: READ_IN_GUEST names: \"/a\"");
+  EXPECT_EQ(note_for("backup {}"), " code: READ_BACKUP");
+  const std::string of_image = "file_read { hash: '0123456789abcdef0123456789abcdef' }";
+  EXPECT_EQ(note_for(of_image + " who { name: 'bob' }"), "303132333435 code: READ_DISK_FILE");
+  EXPECT_EQ(note_for(of_image + " who { node: 3 }"), "");
+  EXPECT_EQ(note_for("console_read { name: 'db' }"), "");
+  EXPECT_EQ(note_for("vm_list {}"), "");
+}
+
+TEST(audit, a_note_comes_once_an_hour_for_each_name_and_object_and_a_refusal_for_each_name) {
+  audit_notes notes;
+  for (const auto& note : {typed("alice", "web"), typed("alice", "web"), typed("alice", "db"),
+                           typed("bob", "web"), typed("eve", "a", 13), typed("eve", "b", 13)})
+    EXPECT_TRUE(notes.offer(note, 0, 1));
+  EXPECT_EQ(taken(notes, 0), "alice web, alice db, bob web, eve a, ");
+  notes.offer(typed("alice", "web"), audit_notes::again_after_ns - 1, 1);
+  EXPECT_EQ(taken(notes, audit_notes::again_after_ns), "");
+  notes.offer(typed("alice", "web"), audit_notes::again_after_ns, 1);
+  EXPECT_EQ(taken(notes, audit_notes::again_after_ns), "alice web, ");
+}
+
+TEST(audit, a_note_is_proposed_until_the_cluster_has_taken_it) {
+  audit_notes notes;
+  notes.offer(typed("alice", "web"), 0, 1);
+  EXPECT_TRUE(notes.next(0));
+  EXPECT_FALSE(notes.next(0)) << "one at a time";
+  notes.answered(false, 5);
+  EXPECT_EQ(taken(notes, audit_notes::retry_after_ns), "");
+  EXPECT_EQ(taken(notes, audit_notes::retry_after_ns + 5), "alice web, ");
+}
+
+TEST(audit, only_so_many_notes_wait_and_only_so_many_are_remembered) {
+  audit_notes notes;
+  std::size_t n = 0;
+  for (; n < audit_notes::waiting_max; ++n)
+    ASSERT_TRUE(notes.offer(typed("alice", std::to_string(n)), 0, 1));
+  EXPECT_FALSE(notes.offer(typed("bob", "web"), 0, 1));
+  (void)taken(notes, 0);
+  notes.offer(typed("bob", "web"), 0, 1);
+  EXPECT_EQ(taken(notes, 0), "bob web, ") << "one that was lost does not count as made";
+  for (; n < audit_notes::remembered_max; ++n) {
+    notes.offer(typed("alice", std::to_string(n)), 0, 1);
+    (void)taken(notes, 0);
+  }
+  notes.offer(typed("alice", "0"), 0, 1);
+  EXPECT_EQ(taken(notes, 0), "alice 0, ");
+}
+
+}  // namespace
+}  // namespace blixard::actors
