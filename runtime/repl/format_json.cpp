@@ -1,5 +1,6 @@
 // What came of a command, for programs: one object per line. Fields may be added, none goes. What
 // each kind of answer looks like is its noun's (noun.hpp).
+#include "runtime/repl/event.hpp"
 #include "runtime/repl/format.hpp"
 #include "runtime/repl/noun.hpp"
 #include "runtime/repl/vm.hpp"
@@ -52,6 +53,7 @@ json result_json(const command_result& r, const invocation* inv) {
 }  // namespace
 
 std::string render_json(const command_result& r, const invocation* inv, std::string_view id) {
+  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) return event_lines(r);
   json out = json::object();
   out["op"] = op_name(r.failure.code);
   if (!r.ok()) out["error"] = error_json(r.failure, inv);

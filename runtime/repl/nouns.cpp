@@ -11,6 +11,7 @@ const noun& network_noun();
 const noun& rule_noun();
 const noun& node_noun();
 const noun& cluster_noun();
+const noun& event_noun();
 const noun& kv_noun();
 const noun& quota_noun();
 const noun& access_noun();
@@ -22,9 +23,9 @@ const noun& tool_noun();
 
 const std::vector<const noun*>& nouns() {
   static const std::vector<const noun*> all{
-      &vm_noun(),      &disk_noun(),   &image_noun(), &snapshot_noun(), &backup_noun(),
-      &network_noun(), &rule_noun(),   &node_noun(),  &cluster_noun(),  &kv_noun(),
-      &quota_noun(),   &access_noun(), &token_noun(), &tool_noun()};
+      &vm_noun(),      &disk_noun(),  &image_noun(),  &snapshot_noun(), &backup_noun(),
+      &network_noun(), &rule_noun(),  &node_noun(),   &cluster_noun(),  &event_noun(),
+      &kv_noun(),      &quota_noun(), &access_noun(), &token_noun(),    &tool_noun()};
   return all;
 }
 

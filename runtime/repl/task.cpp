@@ -6,6 +6,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build.hpp"
+#include "runtime/repl/event.hpp"
 #include "runtime/repl/node_names.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -89,7 +90,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
   keep(duration_flag(outer_, "--timeout",
                      waits ? std::max(timeout_ms, default_wait_ms) : timeout_ms),
        timeout_ms_);
-  if (act_ == action::follow) endless_ = outer_.has("--follow");
+  if (act_ == action::follow) endless_ = outer_.has("--follow") || follows_events(outer_);
   if (act_ != action::watch) {
     make_procedure_of(outer_);
     return;
@@ -101,7 +102,7 @@ task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
   if (!inner)
     broken_ = inner.error();
   else if (inner->spec->build == nullptr || inner->spec->act == action::wait_vm ||
-           inner->has("--follow"))
+           inner->has("--follow") || follows_events(*inner))
     broken_ =
         make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
                    inner->has("--follow") ? "--follow already keeps running: leave out watch" : "");

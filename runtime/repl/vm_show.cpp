@@ -140,7 +140,8 @@ std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& 
   if (events.empty()) return {};
   std::string out = "history:\n";
   for (const auto& e : events)
-    out += "  " + format_utc(e.time_ms()) + "  " + printable(e.text()) + "\n";
+    out += "  " + format_utc(e.time_ms()) + "  " + printable(e.text()) +
+           (e.who().empty() ? "" : " (by " + printable(e.who()) + ")") + "\n";
   return out;
 }
 
@@ -244,7 +245,8 @@ std::string to_come(const pb::Vm& vm, const node_names& names) {
 json events_json(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
   json out = json::array();
   for (const auto& e : events)
-    out.push_back({{"index", e.index()}, {"time_ms", e.time_ms()}, {"text", e.text()}});
+    out.push_back(
+        {{"index", e.index()}, {"time_ms", e.time_ms()}, {"text", e.text()}, {"who", e.who()}});
   return out;
 }
 

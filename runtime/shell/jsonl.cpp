@@ -8,6 +8,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/ctl_exit.hpp"
+#include "runtime/repl/event.hpp"
 #include "runtime/shell/typed.hpp"
 
 namespace blixard::shell {
@@ -242,7 +243,8 @@ void jsonl_session::start(line_spec spec, task_clock now) {
   auto inv = parse_command(spec.words);
   if (!inv) return refuse(inv.error(), spec.id);
   const auto act = inv->spec->act;
-  const bool endless = act == action::watch || (act == action::follow && inv->has("--follow"));
+  const bool endless = act == action::watch || repl::follows_events(*inv) ||
+                       (act == action::follow && inv->has("--follow"));
   if (endless || act == action::console || act == action::timing || act == action::source ||
       act == action::quit)
     return refuse(
