@@ -5,7 +5,7 @@ if(BLIXARD_TOGETHER)
   blixard_together(sim_sources
     "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
-    "foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
+    "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
     "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
 endif()
 add_library(blixard_sim STATIC ${sim_sources})
@@ -51,10 +51,11 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
 
   set(founding_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
-    recovers_committed_only end_unheard)
+    recovers_committed_only end_unheard events_not_in_backup)
   set(rights_bugs revoked_token_counts empty_row_is_anybody rights_of_last_asker
     judged_before_repeat who_in_fingerprint repeat_by_any_name asker_not_in_snapshot word_used_twice
-    word_never_ends claim_gives_new_id id_given_again own_commands_unsigned)
+    word_never_ends claim_gives_new_id id_given_again own_commands_unsigned
+    event_for_repeat page_ends_in_entry)
   # Each must be found in 6,000 seeds (README.md has how many it took): the rarest takes some 2,000,
   # and each change of what nodes tell each other deals the faults anew. NAME:OPS: other than 200.
   foreach(bug

@@ -22,6 +22,7 @@
 #include "runtime/net/handshake.hpp"
 #include "runtime/storage/packing.hpp"
 #include "runtime/storage/snapshots.hpp"
+#include "tests/sim/events_model.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {
@@ -370,6 +371,7 @@ void world::expect_kept(const heritage& left, state::machine& now) const {
   const auto fail = [](const std::string& what) {
     throw failure("a new cluster has what was there", what);
   };
+  expect_events_kept(left.state, now);
   for (std::uint64_t key = 0; key < clients_->keys(); ++key)
     if (look_up(left.state, key).SerializeAsString() != look_up(now, key).SerializeAsString())
       fail("key " + clients::key_name(key) + " has changed");

@@ -6,6 +6,7 @@
 #include "runtime/state/command_view.hpp"
 #include "runtime/state/inventory.hpp"
 #include "runtime/state/level.hpp"
+#include "tests/sim/events_model.hpp"
 #include "tests/sim/officials.hpp"
 #include "tests/sim/rights_model.hpp"
 #include "tests/sim/world.hpp"
@@ -16,10 +17,11 @@ namespace blixard::sim {
 struct world::rights_work {
   officials people;
   rights_model model;
+  events_model events;
 };
 
 void world::begin_with_rights() {
-  rights_ = std::make_shared<rights_work>(rights_work{officials{dice_.next()}, {}});
+  rights_ = std::make_shared<rights_work>(rights_work{officials{dice_.next()}, {}, {}});
   run_officials();
 }
 
@@ -43,7 +45,9 @@ void world::official_answered(const client_reply& r) const {
 
 void world::applied(const site& where, const entry& e, const pb::Answer& answer,
                     const state::machine& after) {
-  if (rights_ && where.generation == 0) rights_->model.applied(e, answer, after);
+  if (!rights_ || where.generation != 0) return;
+  rights_->model.applied(e, answer, after);
+  rights_->events.applied(e, answer, after);
 }
 
 // ---------------------------------------------------------------- the router's part
