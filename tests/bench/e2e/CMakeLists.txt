@@ -53,7 +53,9 @@ endif()
 if(NOT BLIXARD_SANITIZE)
   add_test(NAME bench_rights_smoke COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/rights.py --bin $<TARGET_FILE:blixard> --smoke)
-  set_tests_properties(bench_rights_smoke PROPERTIES LABELS bench TIMEOUT 600)
+  add_test(NAME bench_events_smoke COMMAND ${Python3_EXECUTABLE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/events.py --bin $<TARGET_FILE:blixard> --smoke)
+  set_tests_properties(bench_rights_smoke bench_events_smoke PROPERTIES LABELS bench TIMEOUT 600)
 endif()
 add_test(NAME bench_network_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/network.py --bin $<TARGET_FILE:blixard> --smoke)
