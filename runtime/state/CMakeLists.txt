@@ -11,6 +11,7 @@ blixard_library(state
     "quotas.cpp rules.cpp sessions.cpp snapshot.cpp spec.cpp vm_create.cpp vm_files.cpp vm_indexes.cpp"
     "vm_reports.cpp vm_set.cpp"
     "command_events.cpp event_record.cpp event_table.cpp events.cpp"
+    "task_list.cpp tasks.cpp"
     "access.cpp needs.cpp rights.cpp tokens.cpp"
   LINK blixard_base blixard_messages blixard_proto blixard_words)
 target_include_directories(blixard_state SYSTEM PRIVATE ${XXHASH_INCLUDE_DIR})

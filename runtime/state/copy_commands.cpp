@@ -28,6 +28,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -91,6 +92,7 @@ class copy_commands : at_work {
   void leave_bad_copy(pb::Vm& vm, reason::Code why) const;
   [[nodiscard]] bool doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const;
   [[nodiscard]] bool may_move(const pb::Vm& vm, pb::Answer& answer) const;
+  void cancel_move(pb::Vm& vm) const;
   void drop_file(const pb::Vm& vm, node_id node);
 };
 
@@ -213,6 +215,12 @@ node_id copy_commands::target_of(const pb::Vm& vm, const pb::VmMove& request,
   return {};
 }
 
+void copy_commands::cancel_move(pb::Vm& vm) const {
+  if (vm.move_to() != 0 && level() >= tasks_level)
+    note(vm, now(), make_reason(reason::MOVE_CANCELLED, {vm.node()}));
+  vm.clear_move_to();
+}
+
 void copy_commands::move(const pb::VmMove& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto old = vms_and_nodes.vm(tenant, request.name());
@@ -220,7 +228,7 @@ void copy_commands::move(const pb::VmMove& request, pb::Answer& answer) {
   pb::Vm next = *old;
   const bool stays = !request.anywhere() && (request.to() == 0 || request.to() == old->node());
   if (stays) {
-    next.clear_move_to();
+    cancel_move(next);
   } else {
     if (!may_move(*old, answer)) return;
     const node_id to = target_of(*old, request, answer);
@@ -233,6 +241,10 @@ void copy_commands::move(const pb::VmMove& request, pb::Answer& answer) {
                            {"start", " first: a copy is made while it runs",
                             "start it first: a copy is made while it runs"}));
     next.set_move_to(to.value());
+    if (next.move_to() != old->move_to()) begin_move(*this, next);
+    const bool is_no_clients = tables.who.name().empty() && tables.who.from().empty();
+    if (request.anywhere() && is_no_clients)
+      join_drain(*vms_and_nodes.node(node_id{old->node()}), next);
     // What runs without copies goes by their rules from its next start on.
     if (can_be_copied(next) && !is_copied(next) && next.desired() != pb::DESIRED_STOPPED)
       next.set_restarts(next.restarts() + 1);
@@ -262,6 +274,7 @@ void copy_commands::drain(const pb::NodeDrain& request, pb::Answer& answer) {
   cordon.set_cordon(request.drain());
   pb::Node next = *old;
   next.set_draining(request.drain());
+  if (request.drain()) begin_drain(*this, next);
   vms_and_nodes.put_node(std::move(next));
   cordon_node(*this, cordon, answer);
   if (request.drain()) return;
@@ -271,7 +284,7 @@ void copy_commands::drain(const pb::NodeDrain& request, pb::Answer& answer) {
     pb::Vm stays = *vms_and_nodes.vm(vm);
     if (stays.move_to() == 0) continue;
     if (is_leaving(stays)) stays.set_generation(stays.generation() + 1);
-    stays.clear_move_to();
+    cancel_move(stays);
     vms_and_nodes.put_vm(std::move(stays));
   }
 }

@@ -172,6 +172,7 @@ void fleet::put_vm(pb::Vm vm) {
   const vm_item* known = vms_.find(id);
   const vm_ptr old = known == nullptr ? nullptr : known->vm;
   number_stay(old.get(), vm);
+  if (vm.move_to() == 0) vm.clear_move();
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
     sum_ -= known->hash;

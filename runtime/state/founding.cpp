@@ -24,6 +24,7 @@
 #include "runtime/state/hosts.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -181,6 +182,8 @@ void machine::begin_cluster(const founding& how) {
   note(at_work{t}, {"cluster", {}, {}, how.member.value()},
        make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
                    {how.member.value(), last.value()}));
+  end_all_jobs(at_work{t});
+  follow_tasks(at_work{t}, false);
   record_events(t, 0);
   pb::ClusterSettings others;
   others.set_name(former_nodes);

@@ -17,6 +17,7 @@
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -164,10 +165,11 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   if (is_anothers || (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists, "there is an " + label(*old),
                   "choose another name, or `image delete " + image.name() + "` first");
-  if (old != nullptr) {  // the same command came twice
+  if (old != nullptr) {  // the same command came twice, or another one for the same files
     *answer.mutable_images()->add_items() = *old;
-    return;
+    return finish_task(*this, request.task());
   }
+  if (!may_finish(*this, request.task(), answer)) return;
   if (table().items().size() >= images_max)
     return refuse(answer, errc::quota_exceeded,
                   "there are " + std::to_string(images_max) + " images, the most");
@@ -181,6 +183,7 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   }
   *answer.mutable_images()->add_items() = image;
   table().put(std::move(image));
+  finish_task(*this, request.task());
 }
 
 /// What a node has, and what it has lost, whichever images name it.

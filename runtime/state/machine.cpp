@@ -18,6 +18,7 @@
 #include "runtime/state/reach.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/words/shown.hpp"
 
@@ -113,6 +114,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     execute(e, out);
     complete(vms_and_nodes.inventory(), *out.answer);
   }
+  if (out.changed.summary) follow_tasks(at_work{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
   if (may_leave_events(*this)) record_events(*this, out.answer->error());
   sort_unique(out.changed.vms);

@@ -22,6 +22,7 @@
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -161,6 +162,8 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
   now.set_cordoned(old && old->cordoned());
   now.set_draining(old && old->draining());
+  if (level() >= tasks_level) now.clear_drain();
+  if (level() >= tasks_level && old && old->has_drain()) *now.mutable_drain() = old->drain();
   now.set_removed(old && old->removed());
   now.set_state(state_while_there(now));
   if (now.address().empty() && old) now.set_address(old->address());

@@ -22,6 +22,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_create.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -283,6 +284,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   if (next.node() != vm->node() && may_still_run(*vm)) {
     next.set_move_to(next.node());  // as it has told its end (vm_reports.cpp)
     next.set_node(vm->node());
+    begin_move(*this, next);
     enter(next, now(), pb::PHASE_STOPPING);
   }
   if (accept_loss) list_given_up(vms_and_nodes, *vm, next);
