@@ -12,6 +12,7 @@
 #include "actors/snapshot_worker.hpp"
 #include "actors/vital.hpp"
 #include "messages/cluster.pb.h"
+#include "runtime/images/task_board.hpp"
 #include "runtime/storage/snapshots.hpp"
 
 namespace blixard::actors {
@@ -21,6 +22,7 @@ struct backup_source {
   std::uint64_t id = 0;
   state::snapshot_view view;
   std::shared_ptr<std::atomic<bool>> over;
+  pb::Who who;
 };
 
 class maker final : public caf::blocking_actor {
@@ -52,12 +54,14 @@ class maker final : public caf::blocking_actor {
     const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
       done = file.append(bytes);
       pace.rest_when_due();
-      return piece_.size() < backups::piece_bytes || (answer(false), is_asked_again());
+      return piece_.size() < backups::piece_bytes || (answer(false), goes_on());
     });
     if (whole) {
       done = file.finish();
       answer(true);
+      task_.done();
     }
+    task_.give_up();
     CHECK(done.has_value());  // it goes to memory
     of_.over->store(true, std::memory_order_release);
     let_go_of(std::move(of_.view), pace, facts_);
@@ -75,6 +79,22 @@ class maker final : public caf::blocking_actor {
     backup.set_data(std::exchange(piece_, {}));
     backup.set_last(last);
     post(to_.router, answers{{{asker_, answer_frame(asker_.request, a)}}});
+  }
+
+  /// Behind a piece that is not the last.
+  bool goes_on() {
+    if (!std::exchange(has_task_, true) && facts_.tasks != nullptr) {
+      pb::Task what;
+      what.set_kind(pb::Task::CLUSTER_BACKUP);
+      what.mutable_progress()->set_step(pb::Task::SENDING);
+      task_ = facts_.tasks->begin(std::move(what), of_.who);
+    }
+    task_.progress(pb::Task::SENDING, offset_, 0);
+    if (!is_asked_again()) return false;
+    const auto stop = task_.standing().stop;
+    if (stop)
+      post(to_.router, answers{{{asker_, error_answer(asker_.request, *stop, facts_.self)}}});
+    return !stop;
   }
 
   /// Waits for that. False: nobody wants it any more.
@@ -101,17 +121,21 @@ class maker final : public caf::blocking_actor {
   origin asker_;
   std::string piece_;
   std::uint64_t offset_ = 0;
+  bool has_task_ = false;
+  images::running_task task_;
 };
 
 }  // namespace
 
-errc backups::begin(caf::actor_system& system, const origin& from, const state::machine& machine) {
+errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who& who,
+                    const state::machine& machine) {
   forget_ended();
   if (open_.size() >= open_max) return errc::overloaded;
   // Of no other life of this node either: a question for that one is not answered with this state.
   last_id_ = std::max(last_id_ + 1, net::monotonic_ns());
   auto over = std::make_shared<std::atomic<bool>>(false);
-  auto made = system.spawn<maker>(to_, facts_, backup_source{last_id_, machine.view(), over}, from);
+  auto made =
+      system.spawn<maker>(to_, facts_, backup_source{last_id_, machine.view(), over, who}, from);
   open_.push_back({last_id_, std::move(made), std::move(over)});
   return errc::ok;
 }

@@ -7,7 +7,7 @@
 // What they make together is a snapshot's file (runtime/storage/snapshots.hpp), so a client only
 // has to keep the bytes. A maker encodes no more than was asked for. So a backup takes the memory
 // of one piece, and of what has changed in the state since, however large that is and however
-// slowly it is read.
+// slowly it is read. One of more than a piece is a task (runtime/images/task_board.hpp).
 #pragma once
 
 #include <atomic>
@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "actors/links.hpp"
+#include "messages/access.pb.h"
 #include "messages/errc.hpp"
 #include "runtime/state/machine.hpp"
 
@@ -41,7 +42,7 @@ class backups {
   backups(const links& to, const shared_facts& facts) noexcept : to_(to), facts_(facts) {}
 
   /// Answers with the first piece of a new one. The error is to be told instead.
-  [[nodiscard]] errc begin(caf::actor_system& system, const origin& from,
+  [[nodiscard]] errc begin(caf::actor_system& system, const origin& from, const pb::Who& who,
                            const state::machine& machine);
   /// Answers with the next piece. not_found: it is over.
   [[nodiscard]] errc go_on(const origin& from, std::uint64_t id);

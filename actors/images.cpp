@@ -10,6 +10,7 @@
 #include "actors/vital.hpp"
 #include "runtime/images/piece.hpp"
 #include "runtime/net/loop.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/rights_view.hpp"
 
 namespace blixard::actors {
@@ -86,9 +87,11 @@ void image_manager::answer(const local_query& q) {
                                                    std::move(piece))}}});
     return;
   }
+  open_tasks();
   auto a = stock_.answer(query);
   a.set_node(facts_.self.value());
   send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
+  if (query.has_job_start()) tell_of_tasks();  // a short job waits for the answer
 }
 
 request_id image_manager::ask(frame_kind kind, slice body) {
@@ -128,12 +131,49 @@ void image_manager::tick() {
   const auto now = net::monotonic_ns();
   const bool due = now - looked_ns_ >= look_every_ns;
   if (!facts_.witness && !looking_ && (due || stock_.is_curious())) look();
+  const bool was_answered = proposed_.empty();
+  open_tasks();
+  tell_of_tasks();
+  look_at_tasks();
   if (!due) return;
   looked_ns_ = now;
   stock_.tick();
-  if (!facts_.registered.load(std::memory_order_acquire) || !proposed_.empty()) return;
+  if (!facts_.registered.load(std::memory_order_acquire) || !was_answered) return;
   if (auto news = stock_.news(); news && pace_.admits(*news, now))
     propose({std::make_shared<const pb::Command>(std::move(*news)), nullptr});
+}
+
+void image_manager::open_tasks() {
+  if (facts_.level.load(std::memory_order_relaxed) >= state::tasks_level) stock_.tasks().open();
+}
+
+void image_manager::tell_of_tasks() {
+  auto& board = stock_.tasks();
+  if (incarnation_ == 0) return;
+  const auto due = [this](images::own_tasks& all) {
+    return all.due(incarnation_, net::monotonic_ns());
+  };
+  for (const auto& word : board.with(due))
+    propose(
+        {std::make_shared<const pb::Command>(word.command), [&board, word](const pb::Answer& a) {
+           board.with([&](images::own_tasks& all) { all.answered(word, a, net::monotonic_ns()); });
+         }});
+}
+
+void image_manager::look_at_tasks() {
+  const auto is_curious = [](const images::own_tasks& all) { return all.is_curious(); };
+  if (looks_at_tasks_ || !stock_.tasks().with(is_curious)) return;
+  looks_at_tasks_ = true;
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_task_list()->set_node(facts_.self.value());
+  q.mutable_task_list()->set_only_jobs(true);
+  proposed_[ask(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
+    looks_at_tasks_ = false;
+    if (a.error() != 0) return;
+    stock_.tasks().with(
+        [&](images::own_tasks& all) { all.learn(log_index{a.index()}, a.tasks()); });
+  };
 }
 
 void image_manager::look() {
@@ -167,6 +207,8 @@ void image_manager::take_page(const pb::Answer& page) {
       q.mutable_image_list()->set_after(page.images().next());
   } else {
     nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
+    for (const auto& node : page.nodes().nodes())
+      if (node.id() == facts_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
     if (page.nodes().next() == 0) return stock_.learn(images_, nodes_, was_registered_);
     q.mutable_node_list()->set_after(page.nodes().next());
   }

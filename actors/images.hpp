@@ -5,7 +5,8 @@
 //   state ─► all images and nodes, asked for when something was applied ─► stock.learn()
 //   stock  ─► image_command (ImageAdd) ─► router ─► leader ─► log
 //
-// Which files are here is told the cluster like that, too, and again until it knows.
+// Which files are here is told the cluster like that, too, and again until it knows. So are the
+// tasks of this node (runtime/images/own_tasks.hpp).
 #pragma once
 
 #include <functional>
@@ -36,6 +37,9 @@ class image_manager final : public images_actor::base {
   void propose(const image_command& c);
   void heard(const local_answer& a);
   void tick();
+  void open_tasks();
+  void tell_of_tasks();
+  void look_at_tasks();
   void look();
   void take_page(const pb::Answer& page);
   [[nodiscard]] request_id ask(frame_kind kind, slice body);
@@ -51,8 +55,10 @@ class image_manager final : public images_actor::base {
 
   request_id looking_;  // the page that is asked for; 0: none
   std::uint64_t looked_ns_ = 0;
-  log_index seen_;               // what was applied when the last look began
-  bool was_registered_ = false;  // then: so the state was not one of before this start
+  log_index seen_;                 // what was applied when the last look began
+  bool was_registered_ = false;    // then: so the state was not one of before this start
+  std::uint64_t incarnation_ = 0;  // of this process; 0: not known
+  bool looks_at_tasks_ = false;
   std::vector<pb::Image> images_;
   std::vector<pb::Node> nodes_;
 };

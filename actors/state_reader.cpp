@@ -252,7 +252,7 @@ void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const f
 void state_reader::ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame,
                              answers& out) {
   const auto has_state = frame->header().target == from.peer ? from.peer : node_id{};
-  if (q.has_backup()) return backup(from, q.backup().id(), has_state, out);
+  if (q.has_backup()) return backup(from, q, has_state, out);
   if (auto list = machine_.list(q, options_for(q))) {
     begin_list({.asked = {from, frame},
                 .has_state = has_state,
@@ -287,7 +287,8 @@ frame_ptr state_reader::left_to_peer(const origin& from, const pb::Answer& head)
   return confirmed->with_header(header);
 }
 
-void state_reader::backup(const origin& from, std::uint64_t id, node_id has_state, answers& out) {
+void state_reader::backup(const origin& from, const pb::Query& q, node_id has_state, answers& out) {
+  const auto id = q.backup().id();
   if (id == 0 && has_state) {
     pb::Answer a;
     a.set_index(machine_.applied_index().value());
@@ -295,7 +296,8 @@ void state_reader::backup(const origin& from, std::uint64_t id, node_id has_stat
     out.list.push_back({from, left_to_peer(from, a)});
     return;
   }
-  const auto code = id == 0 ? backups_.begin(system_, from, machine_) : backups_.go_on(from, id);
+  const auto code =
+      id == 0 ? backups_.begin(system_, from, q.who(), machine_) : backups_.go_on(from, id);
   if (code == errc::ok) return;
   auto e = code == errc::overloaded
                ? make_error(code, "this node is already sending as many backups as it can")
@@ -307,9 +309,12 @@ void state_reader::backup(const origin& from, std::uint64_t id, node_id has_stat
 /// Who asks this node for what it knows is told that its VMs stand still without its lease.
 state::list_options state_reader::options_for(const pb::Query& q) const {
   const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
+  const bool names_nodes =
+      q.has_node_list() || q.has_vm_list() || q.has_task_list() || q.has_task_show();
   return {.without_lease = ended ? facts_.self : node_id{},
           .since_ms = ended.value_or(0),
-          .see = q.has_node_list() || q.has_vm_list() ? look_around(facts_) : state::eyes{}};
+          .see = names_nodes ? look_around(facts_) : state::eyes{},
+          .now_ms = unix_time_ms()};
 }
 
 /// By the wall clock; 0: it has had none since the host was started. Nothing: it has one.

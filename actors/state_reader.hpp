@@ -93,7 +93,7 @@ class state_reader {
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
-  void backup(const origin& from, std::uint64_t id, node_id has_state, answers& out);
+  void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
   [[nodiscard]] state::list_options options_for(const pb::Query& q) const;
   [[nodiscard]] std::optional<std::int64_t> lease_ended_ms() const;
   /// What its node has not told the cluster.

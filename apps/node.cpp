@@ -367,6 +367,7 @@ start_result<void> node::start_vms() {
   };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   images_ = make_stock(config_, tls_, links_, snapshot, options.on_log);
+  facts_.tasks = &images_->tasks();
   supervisor_ = std::make_unique<vm::supervisor>(std::move(options));
   return {};
 }

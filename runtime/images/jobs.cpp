@@ -1,11 +1,14 @@
 #include "runtime/images/jobs.hpp"
 
 #include <fcntl.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <condition_variable>
+#include <cstdlib>
+#include <fstream>
 #include <future>
 #include <optional>
 
@@ -27,6 +30,7 @@ constexpr auto remembered = 10min;
 constexpr auto answer_within = 10s;
 constexpr int tries = 20;
 constexpr auto try_again = 500ms;
+constexpr auto task_begins_within = 60s;
 
 pb::Answer refusal(const error& e) {
   pb::Answer a;
@@ -48,12 +52,22 @@ bool is_url(const std::string& text) {
   return text.starts_with("http://") || text.starts_with("https://");
 }
 
-/// Whether it may work in a moment: the command is the same then, and is carried out once. A
-/// cluster that has just begun does not know yet that all its members know images.
-bool is_passing(errc code) {
-  return code == errc::unsupported || code == errc::no_leader || code == errc::not_leader ||
-         code == errc::overloaded || code == errc::timeout || code == errc::unavailable ||
-         code == errc::connection_lost || code == errc::leadership_lost;
+const char* doing_of(pb::Task::Step step) {
+  if (step == pb::Task::DOWNLOADING) return "downloading";
+  return step == pb::Task::COPYING ? "copying" : "checking";
+}
+
+/// What the last answer in that file of headers says of its size; 0: nothing.
+std::uint64_t announced_bytes(const std::string& headers) {
+  constexpr std::string_view length = "content-length:";
+  std::ifstream in{headers};
+  std::uint64_t bytes = 0;
+  for (std::string line; std::getline(in, line);) {
+    if (line.starts_with("HTTP/")) bytes = 0;
+    if (::strncasecmp(line.c_str(), length.data(), length.size()) == 0)
+      bytes = std::strtoull(line.c_str() + length.size(), nullptr, 10);
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -68,11 +82,13 @@ void jobs::stop() {
 // ------------------------------------------------------------------ uploads
 
 bool jobs::goes_on(const job& j) const {
-  if (clock::now() - j.asked.load() >= patience_) j.given_up = true;
+  if (clock::now() - j.asked.load() >= patience_ && !lasts(j)) j.given_up = true;
+  if (!j.is_proposed && j.task.standing().stop) j.given_up = true;
   return !stopping_ && !j.given_up;
 }
 
-error jobs::why_not() const {
+error jobs::why_not(const job& j) const {
+  if (auto stop = j.task.standing().stop; stop && !j.is_proposed) return std::move(*stop);
   return stopping_ ? make_error(errc::unavailable, "the node is stopping")
                    : make_error(errc::cancelled, "cancelled: no client is waiting for it any more");
 }
@@ -84,18 +100,19 @@ std::string jobs::path_of_upload(std::uint64_t id) const {
 
 std::string jobs::begin_of_uploads() { return "upload-" + id_text(vm::boot_id_hash()) + "-"; }
 
-pb::Answer jobs::upload(const pb::Upload& piece) const {
+tl::expected<std::uint64_t, error> jobs::write_piece(const pb::Upload& piece) const {
   const auto path = path_of_upload(piece.id());
   // Pieces behind one that was refused may still come: they are no beginning.
   const bool begins = piece.offset() == 0 && !piece.data().empty();
   const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC | (begins ? O_CREAT : 0), 0600)};
-  if (!fd && (begins || errno != ENOENT)) return refusal(system_error("cannot create " + path));
+  if (!fd && (begins || errno != ENOENT))
+    return tl::unexpected(system_error("cannot create " + path));
   const auto there = size_of(path);
   if (auto fits = can_take(files_.directory(), "FILE", piece.total(),
                            piece.takes() - std::min(piece.takes(), there));
       !fits) {
     ::unlink(path.c_str());
-    return refusal(fits.error());
+    return tl::unexpected(fits.error());
   }
   if (fd && !piece.data().empty() && piece.offset() == there) {
     auto done = has_room(files_.directory(), piece.data().size()).and_then([&] {
@@ -106,12 +123,18 @@ pb::Answer jobs::upload(const pb::Upload& piece) const {
       if (auto found = examine(path, "FILE"); !found) done = tl::unexpected(found.error());
     if (!done) {
       ::unlink(path.c_str());
-      return refusal(done.error());
+      return tl::unexpected(done.error());
     }
   }
+  return size_of(path);
+}
+
+pb::Answer jobs::upload(const pb::Upload& piece, const pb::Who& who) {
+  const auto there = upload_for_task(piece, who);
+  if (!there) return refusal(there.error());
   pb::Answer a;
   a.mutable_job()->set_id(piece.id());
-  a.mutable_job()->set_done_bytes(size_of(path));
+  a.mutable_job()->set_done_bytes(*there);
   return a;
 }
 
@@ -119,27 +142,36 @@ pb::Answer jobs::upload(const pb::Upload& piece) const {
 
 bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
   constexpr std::string_view all_tenants = "*";
-  std::uint64_t id = q.has_job_start() ? q.job_start().id() : q.job_show() | q.job_end();
-  if (q.has_file_read()) {
-    const std::string_view hash = q.file_read().hash();
-    if (!store::is_of_backup(hash)) return true;  // the state knows whose images are
-    for (const char c : hash.substr(0, sizeof id)) id = id << 8U | static_cast<unsigned char>(c);
-  }
+  const auto of_image = [&](std::string_view tenant) {
+    return tenants(tenant.empty() ? all_tenants : tenant);
+  };
+  const auto& purpose = q.upload().purpose();
+  const auto id = q.job_start().id() | q.job_show() | q.job_end() | purpose.job();
+  if (purpose.job() != 0 && !of_image(purpose.tenant())) return false;
+  if (const auto u = uploads_.find(id); u != uploads_.end()) return of_image(u->second.tenant);
+  if (q.has_file_read() && !store::is_of_backup(q.file_read().hash()))
+    return true;  // the state knows whose images are
   const auto it = all_.find(id);
-  if (it == all_.end()) return !q.has_file_read() || tenants(all_tenants);
-  const auto& wanted = it->second->wanted;
-  const std::string_view of_image = wanted.image().tenant();
-  if (!tenants(wanted.has_snapshot() ? tenant_or_default(wanted.snapshot().tenant())
-               : of_image.empty()    ? all_tenants
-                                     : of_image))
+  const job* j = q.has_file_read()  ? job_of_backup(q.file_read().hash())
+                 : it == all_.end() ? nullptr
+                                    : it->second.get();
+  if (j == nullptr) return !q.has_file_read() || tenants(all_tenants);
+  const auto& wanted = j->wanted;
+  if (wanted.has_snapshot() ? !tenants(tenant_or_default(wanted.snapshot().tenant()))
+                            : !of_image(wanted.image().tenant()))
     return false;
-  if (q.has_file_read()) it->second->asked = clock::now();
+  if (q.has_file_read()) j->asked = clock::now();
   return true;
 }
 
 pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   if (all_.contains(wanted.id())) return show(wanted.id());
   tidy();
+  if (const auto* same = same_job(wanted, who)) {
+    ::unlink(path_of_upload(wanted.image().upload()).c_str());
+    uploads_.erase(wanted.id());
+    return show(same->wanted.id());
+  }
   const auto busy = std::ranges::count_if(all_, [](const auto& j) { return !j.second->over; });
   if (static_cast<std::size_t>(busy) >= at_once) {
     auto e =
@@ -150,6 +182,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
   auto& j = *(all_[wanted.id()] = std::make_unique<job>());
   j.wanted = wanted;
   j.who = who;
+  j.task = task_for(wanted, who);
   j.shown.set_id(wanted.id());
   // From here on no client can write to them: what is hashed is what is kept under that hash. One
   // that is not there is missed later.
@@ -173,6 +206,7 @@ pb::Answer jobs::show(std::uint64_t id) const {
   const std::scoped_lock lock{it->second->mutex};
   pb::Answer a;
   *a.mutable_job() = it->second->shown;
+  a.mutable_job()->set_task(it->second->task.standing().id);
   return a;
 }
 
@@ -181,16 +215,18 @@ pb::Answer jobs::end(std::uint64_t id) {
   if (const auto it = all_.find(id); it != all_.end()) {
     auto& j = *it->second;
     j.given_up = true;
-    const std::scoped_lock lock{j.mutex};
-    for (const auto& file : j.shown.image().files())
-      if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
+    remove_backup(j);
+    if (j.over) j.task.give_up();
   }
+  std::erase_if(uploads_,
+                [id](const auto& u) { return u.first == id || u.second.files.contains(id); });
   pb::Answer a;
   a.mutable_done();
   return a;
 }
 
 void jobs::tidy() {
+  end_stopped_tasks();
   const auto now = clock::now();
   std::erase_if(all_, [&](auto& item) {
     auto& j = *item.second;
@@ -205,7 +241,8 @@ void jobs::run(job& j) const {
   {
     const std::scoped_lock lock{j.mutex};
     if (!image && j.no_room.code != errc::ok) image = tl::unexpected(j.no_room);
-    if (!image && j.given_up && !stopping_) image = tl::unexpected(why_not());
+    if (!image && j.given_up && !stopping_) image = tl::unexpected(why_not(j));
+    end_task(j, image);
     if (image) {
       *j.shown.mutable_image() = std::move(*image);
     } else {
@@ -219,10 +256,11 @@ void jobs::run(job& j) const {
   j.over = true;
 }
 
-progress_fn jobs::progress_of(job& j, const char* doing, std::uint64_t total) const {
-  return [this, &j, doing, total](std::uint64_t done) {
+progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) const {
+  return [this, &j, step, total](std::uint64_t done) {
+    j.task.progress(step, done, total);
     const std::scoped_lock lock{j.mutex};
-    j.shown.set_doing(doing);
+    j.shown.set_doing(doing_of(step));
     j.shown.set_done_bytes(done);
     j.shown.set_total_bytes(total);
     if (auto room = has_room(files_.directory(), 0); !room) j.no_room = room.error();
@@ -263,6 +301,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   if (done)
     image.set_firmware(
         firmware_in(all.front().path, image.files(0).format(), [&] { return goes_on(j); }));
+  if (done && !goes_on(j)) done = tl::unexpected(why_not(j));
   for (int i = 0; done && i < image.files_size(); ++i)
     done = files_.place(all[static_cast<std::size_t>(i)].path, image.files(i).hash());
   for (const auto& one : all) ::unlink(one.path.c_str());  // where they were not taken in
@@ -277,32 +316,34 @@ tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
   // Told from another thread, also when nobody waits any more.
   struct line {
     std::mutex mutex;
-    progress_fn progress;
+    std::function<bool(std::uint64_t done, std::uint64_t total)> progress;
     std::promise<result> came;
   };
   for (int i = 1;; ++i) {
     if (auto room = has_room(files_.directory(), 0); !room) return tl::unexpected(room.error());
     const auto to = std::make_shared<line>();
-    to->progress = progress_of(j, "copying", 0);
+    to->progress = [this, &j](std::uint64_t done, std::uint64_t total) {
+      return progress_of(j, pb::Task::COPYING, total)(done);
+    };
     auto taken = to->came.get_future();
     others_.snapshot({.tenant = std::string{tenant_or_default(what.tenant())},
                       .vm = what.vm(),
                       .target = target,
                       .saved = files_.temporary("saved", id_text(j.wanted.id())),
                       .progress =
-                          [to](std::uint64_t done, std::uint64_t) {
+                          [to](std::uint64_t done, std::uint64_t total) {
                             const std::scoped_lock lock{to->mutex};
-                            return to->progress && to->progress(done);
+                            return to->progress && to->progress(done, total);
                           },
                       .done = [to](result r) { to->came.set_value(std::move(r)); }});
     while (taken.wait_for(100ms) != std::future_status::ready) {
       if (goes_on(j)) continue;
       const std::scoped_lock lock{to->mutex};
       to->progress = nullptr;
-      return tl::unexpected(why_not());
+      return tl::unexpected(why_not(j));
     }
     auto facts = taken.get();
-    const bool again = !facts && is_passing(facts.error().code) &&
+    const bool again = !facts && may_work_later(facts.error().code) &&
                        facts.error().code != errc::unsupported && i < tries && goes_on(j);
     if (!again) return facts;
     std::this_thread::sleep_for(try_again);
@@ -324,8 +365,9 @@ tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::stri
   if (!before) return tl::unexpected(before.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
     return order_snapshot(j, target);
-  auto facts = others_.copy_unplaced(
-      *before, target, [&](std::uint64_t bytes) { return progress_of(j, "copying", bytes); });
+  auto facts = others_.copy_unplaced(*before, target, [&](std::uint64_t bytes) {
+    return progress_of(j, pb::Task::COPYING, bytes);
+  });
   if (!facts) return facts;
   const auto after = find_vm(j);
   if (after && after->id() == before->id() && after->generation() == before->generation() &&
@@ -352,7 +394,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
     const auto from = std::exchange(disk.file, path + "-" + std::to_string(i));
     if (done && from.empty()) done = make_empty(disk.file, disk.bytes);
     if (done && !from.empty())
-      done = copy_file(from, disk.file, progress_of(j, "copying", disk.bytes));
+      done = copy_file(from, disk.file, progress_of(j, pb::Task::COPYING, disk.bytes));
     if (done && size_of(disk.file) < disk.bytes &&
         ::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
       done = tl::unexpected(system_error("cannot set the size of " + disk.file));
@@ -387,7 +429,7 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
     if (::rename(disk.file.c_str(), files_.path_of(hash).c_str()) != 0)
       return tl::unexpected(system_error("cannot rename " + disk.file));
   } else {
-    const auto found = hash_file(disk.file, progress_of(j, "checking", disk.bytes));
+    const auto found = hash_file(disk.file, progress_of(j, pb::Task::CHECKING, disk.bytes));
     if (!found) return tl::unexpected(found.error());
     if (auto placed = files_.place(disk.file, *found); !placed) return placed;
     hash = *found;
@@ -413,23 +455,28 @@ checked jobs::bring(job& j, const std::string& path) const {
         .and_then([&](const image_facts&) {
           return can_take(files_.directory(), what.path(), size, space_of(what.path()));
         })
-        .and_then([&] { return copy_file(what.path(), path, progress_of(j, "copying", size)); });
+        .and_then(
+            [&] { return copy_file(what.path(), path, progress_of(j, pb::Task::COPYING, size)); });
   }
   if (!is_url(what.url()) || what.hash().empty())
     return tl::unexpected(make_error(errc::invalid_argument,
                                      "an image comes from a file, or from an http(s) URL with its "
                                      "sha256 or sha512"));
-  const auto progress = progress_of(j, "downloading", 0);
+  const auto headers = path + "-headers";
+  std::optional<std::uint64_t> total;  // known once the file itself comes
   const auto go_on = [&] {
-    return progress(size_of(path)) && has_room(files_.directory(), 0).has_value();
+    const auto there = size_of(path);
+    if (there != 0 && !total) total = announced_bytes(headers);
+    return progress_of(j, pb::Task::DOWNLOADING, total.value_or(0))(there);
   };
   auto done = run_program({"curl",        "--disable",     "--silent",    "--show-error",
                            "--fail",      "--location",    "--globoff",   "--proto",
                            "=http,https", "--proto-redir", "=http,https", "--connect-timeout",
                            "20",          "--speed-limit", "1",           "--speed-time",
-                           "60",          "--output",      path,          "--url",
-                           what.url()},
+                           "60",          "--output",      path,          "--dump-header",
+                           headers,       "--url",         what.url()},
                           go_on);
+  ::unlink(headers.c_str());
   if (done) return done;
   if (auto room = has_room(files_.directory(), 0); !room) return room;
   return tl::unexpected(
@@ -458,7 +505,7 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
     return tl::unexpected(make_error(errc::not_found, "no data was received from " + from.shown));
   const auto facts = examine(from.path, from.shown);
   if (!facts) return tl::unexpected(facts.error());
-  const auto progress = progress_of(j, "checking", size);
+  const auto progress = progress_of(j, pb::Task::CHECKING, size);
   if (auto whole = check_whole(from.path, *facts, from.shown, [&] { return progress(0); }); !whole)
     return whole;
   const auto hash = hash_file(from.path, progress);
@@ -481,7 +528,18 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
 }
 
 tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) const {
+  // Only with the id of its task does the log decide between this and `task cancel`.
+  for (const auto until = clock::now() + task_begins_within; !j.task.standing().is_known;) {
+    if (!goes_on(j)) return tl::unexpected(why_not(j));
+    if (clock::now() > until)
+      return tl::unexpected(make_error(errc::timeout, "the cluster has not answered for a minute",
+                                       "see `cluster status`"));
+    std::this_thread::sleep_for(5ms);
+  }
+  if (!goes_on(j)) return tl::unexpected(why_not(j));
+  j.is_proposed = true;
   pb::Command c;
+  c.mutable_image_add()->set_task(j.task.standing().id);
   *c.mutable_image_add()->mutable_image() = image;
   c.mutable_image_add()->set_node(self_);
   if (j.who.via() != 0) *c.mutable_who() = j.who;
@@ -495,11 +553,11 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
 /// Again where it may work in a moment.
 tl::expected<pb::Answer, error> jobs::ask(const job& j, const send_fn& send) const {
   for (int i = 1;; ++i) {
-    if (!goes_on(j)) return tl::unexpected(why_not());
+    if (!goes_on(j)) return tl::unexpected(why_not(j));
     auto a = ask_once(j, send);
     const auto code = static_cast<errc>(a.error());
     if (code == errc::ok) return a;
-    if (i == tries || !is_passing(code))
+    if (i == tries || !may_work_later(code))
       return tl::unexpected(make_error(code, a.message(), a.hint()));
     std::this_thread::sleep_for(try_again);
   }

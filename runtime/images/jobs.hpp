@@ -1,7 +1,7 @@
 // What clients have a node do that takes its time: to take in an image, to take a snapshot. A
 // client draws an id, starts the job with it, and asks for it until it has ended; asking again
-// changes nothing. One that nobody asks for any more ends, and leaves nothing. Files from a
-// client's machine come before, piece by piece.
+// changes nothing. One that nobody asks for any more ends, and leaves nothing, unless it lasts as a
+// task of the cluster (job_tasks.cpp). Files from a client's machine come before, piece by piece.
 #pragma once
 
 #include <atomic>
@@ -11,6 +11,8 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
@@ -18,6 +20,7 @@
 #include "messages/cluster.pb.h"
 #include "runtime/images/examine.hpp"
 #include "runtime/images/files.hpp"
+#include "runtime/images/task_board.hpp"
 #include "runtime/vm/snapshot.hpp"
 
 namespace blixard::images {
@@ -48,7 +51,11 @@ class jobs {
   };
   /// `patience`: a client that has not asked for so long is gone.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds patience)
-      : files_(files), self_(self), others_(std::move(others)), patience_(patience) {}
+      : files_(files),
+        self_(self),
+        others_(std::move(others)),
+        patience_(patience),
+        board_(node_id{self}) {}
   ~jobs() { stop(); }
   jobs(const jobs&) = delete;
   jobs& operator=(const jobs&) = delete;
@@ -57,7 +64,7 @@ class jobs {
   /// What goes on where it ended begins with that.
   [[nodiscard]] static std::string begin_of_uploads();
   /// Writes the piece where it is the next one. The answer says how much is there.
-  [[nodiscard]] pb::Answer upload(const pb::Upload& piece) const;
+  [[nodiscard]] pb::Answer upload(const pb::Upload& piece, const pb::Who& who);
   /// What comes of it is added in the name of `who`.
   [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
   /// Whether who asks may change what a tenant has, or "*".
@@ -68,14 +75,21 @@ class jobs {
   [[nodiscard]] pb::Answer show(std::uint64_t id) const;
   /// Nobody waits for that job, or upload, any more.
   [[nodiscard]] pb::Answer end(std::uint64_t id);
-  /// Forgets what has ended long ago.
+  /// A client has asked for that piece, maybe of a backup.
+  void was_read(const pb::FileRead& piece) const;
+  /// Why that file of a backup was taken away; nothing: it was not.
+  [[nodiscard]] std::optional<error> why_gone(const pb::FileRead& piece) const;
+  /// Ends what was cancelled, and forgets what has ended long ago.
   void tidy();
+  [[nodiscard]] task_board& board() noexcept { return board_; }
 
  private:
   using clock = std::chrono::steady_clock;
   struct job {
     pb::JobStart wanted;
     pb::Who who;
+    running_task task;
+    mutable std::atomic<bool> is_proposed{false};  // the log decides its end; writer: its thread
     mutable std::atomic<clock::time_point> asked{clock::now()};  // writer: who answers
     mutable std::atomic<bool> given_up{false};  // for good; writer: who sees first that it is so
     mutable std::mutex mutex;                   // protects `shown` and `no_room`
@@ -85,6 +99,14 @@ class jobs {
     std::atomic<bool> over{false};  // writer: its thread, as the last thing
     std::thread thread;
   };
+  /// The task of a job that has not begun yet.
+  struct upload_task {
+    running_task task;
+    std::string tenant;
+    std::set<std::uint64_t> files;  // pb::Upload.id
+    std::uint64_t total = 0;        // bytes of the one that is coming
+    clock::time_point asked;
+  };
   /// A file that is to become one of an image.
   struct coming_file {
     std::string path;
@@ -93,8 +115,22 @@ class jobs {
     std::string disk;   // pb::ImageFile.disk
   };
 
+  // job_tasks.cpp
+  [[nodiscard]] tl::expected<std::uint64_t, error> upload_for_task(const pb::Upload& piece,
+                                                                   const pb::Who& who);
+  [[nodiscard]] running_task task_for(const pb::JobStart& wanted, const pb::Who& who);
+  /// Null: that name has no such work under way that lasts.
+  [[nodiscard]] const job* same_job(const pb::JobStart& wanted, const pb::Who& who) const;
+  [[nodiscard]] static bool lasts(const job& j);
+  static void end_task(const job& j, const tl::expected<pb::Image, error>& made);
+  [[nodiscard]] const job* job_of_backup(std::string_view hash) const;
+  void remove_backup(const job& j) const;
+  void end_stopped_tasks();
+
+  /// Returns how much of the file is there.
+  [[nodiscard]] tl::expected<std::uint64_t, error> write_piece(const pb::Upload& piece) const;
   [[nodiscard]] bool goes_on(const job& j) const;
-  [[nodiscard]] error why_not() const;
+  [[nodiscard]] error why_not(const job& j) const;
   [[nodiscard]] std::vector<coming_file> sources_of(const job& j) const;
   void run(job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> import(job& j) const;
@@ -114,14 +150,16 @@ class jobs {
   using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;
   [[nodiscard]] tl::expected<pb::Answer, error> ask(const job& j, const send_fn& send) const;
   [[nodiscard]] pb::Answer ask_once(const job& j, const send_fn& send) const;
-  [[nodiscard]] progress_fn progress_of(job& j, const char* doing, std::uint64_t total) const;
+  [[nodiscard]] progress_fn progress_of(job& j, pb::Task::Step step, std::uint64_t total) const;
   [[nodiscard]] std::string path_of_upload(std::uint64_t id) const;
 
   const store& files_;
   const std::uint64_t self_;
   const helpers others_;
   const std::chrono::milliseconds patience_;
+  task_board board_;
   std::atomic<bool> stopping_{false};
+  std::map<std::uint64_t, upload_task> uploads_;       // by the id of their job; as `all_`
   std::map<std::uint64_t, std::unique_ptr<job>> all_;  // one thread's, as answers are
 };
 

@@ -112,7 +112,7 @@ void stock::stop() {
 pb::Answer stock::answer(const pb::Query& q) {
   switch (q.q_case()) {
     case pb::Query::kUpload:
-      return jobs_.upload(q.upload());
+      return jobs_.upload(q.upload(), q.who());
     case pb::Query::kJobStart:
       return jobs_.start(q.job_start(), q.who());
     case pb::Query::kJobShow:
@@ -129,6 +129,8 @@ pb::Answer stock::answer(const pb::Query& q) {
 slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
   const auto path = store_.path_of(wanted.hash());
   const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (const auto why = fd ? std::nullopt : jobs_.why_gone(wanted))
+    return to_slice(refusal(why->code, why->message));
   if (!fd)
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_of(wanted.hash()).substr(0, 12)));
@@ -149,6 +151,7 @@ slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
 
 void stock::was_read(const pb::FileRead& wanted) {
   if (!store::is_of_backup(wanted.hash())) return;
+  jobs_.was_read(wanted);
   constexpr std::int64_t again_s = 60;
   const auto path = store_.path_of(wanted.hash());
   struct stat info {};

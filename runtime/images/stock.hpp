@@ -62,6 +62,7 @@ class stock {
   [[nodiscard]] bool is_open_to(const pb::Query& q, const jobs::may_change& tenants) const {
     return jobs_.is_open_to(q, tenants);
   }
+  [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
   /// An Upload, a JobStart, a job_show or a job_end; one thread at a time. May write one piece.
   [[nodiscard]] pb::Answer answer(const pb::Query& q);
   /// The whole answer, in that memory (piece.hpp), which bounds it.

@@ -1,0 +1,166 @@
+// Jobs as tasks (task_board.hpp). A task is longer than the thread of its job:
+//
+//   image add FILE, backup restore    upload ─► job
+//   image add URL, snapshot create              job
+//   backup create                               job ─► its client reads the files
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/names.hpp"
+#include "runtime/images/jobs.hpp"
+
+namespace blixard::images {
+namespace {
+
+/// Of uploads whose tasks are remembered. More go on without one.
+constexpr std::size_t uploads_known_max = 256;
+
+pb::Task image_task(const std::string& name, const std::string& tenant, const std::string& vm) {
+  pb::Task out;
+  out.set_kind(vm.empty() ? pb::Task::IMAGE : pb::Task::RESTORE);
+  out.set_name(name);
+  out.set_tenant(tenant);
+  out.set_vm(vm);
+  return out;
+}
+
+pb::Task task_of(const pb::JobStart& wanted) {
+  if (const auto& take = wanted.snapshot(); wanted.has_snapshot()) {
+    auto out = image_task(take.name(), std::string{tenant_or_default(take.tenant())}, take.vm());
+    out.set_kind(take.name().empty() ? pb::Task::BACKUP : pb::Task::SNAPSHOT);
+    return out;
+  }
+  const auto& image = wanted.image();
+  auto out = image_task(image.name(), image.tenant(), image.vm());
+  if (!image.url().empty()) out.set_source(pb::Task::FROM_URL);
+  if (!image.path().empty()) out.set_source(pb::Task::FROM_NODE);
+  return out;
+}
+
+/// The failure becomes an event, and a URL may have a secret in it.
+error without_url(error e, const std::string& url) {
+  constexpr std::string_view instead = "the download";
+  for (auto at = e.message.find(url); !url.empty() && at != std::string::npos;
+       at = e.message.find(url, at + instead.size()))
+    e.message.replace(at, url.size(), instead);
+  return e;
+}
+
+bool is_same_work(const pb::JobStart& a, const pb::JobStart& b) {
+  return a.image().SerializeAsString() == b.image().SerializeAsString() &&
+         a.snapshot().SerializeAsString() == b.snapshot().SerializeAsString();
+}
+
+}  // namespace
+
+// ------------------------------------------------------------------ before the job
+
+/// An upload begins with a piece that has its size and no data.
+tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece,
+                                                         const pb::Who& who) {
+  const auto& purpose = piece.purpose();
+  auto known = uploads_.find(purpose.job());
+  if (known == uploads_.end()) {
+    if (purpose.job() == 0 || piece.total() == 0 || uploads_.size() >= uploads_known_max)
+      return write_piece(piece);
+    auto what = image_task(purpose.name(), purpose.tenant(), purpose.vm());
+    what.mutable_progress()->set_step(pb::Task::UPLOADING);
+    what.mutable_progress()->set_total(piece.total());
+    known = uploads_.try_emplace(purpose.job()).first;
+    known->second.task = board_.begin(std::move(what), who);
+    known->second.tenant = purpose.tenant();
+  }
+  auto& u = known->second;
+  u.asked = clock::now();
+  if (auto stop = u.task.standing().stop) return tl::unexpected(std::move(*stop));
+  if (piece.total() != 0) u.total = piece.total();
+  if (u.files.size() < uploads_known_max) u.files.insert(piece.id());
+  auto there = write_piece(piece);
+  if (there)
+    u.task.progress(pb::Task::UPLOADING, *there, u.total);
+  else
+    u.task.end(there.error());
+  return there;
+}
+
+running_task jobs::task_for(const pb::JobStart& wanted, const pb::Who& who) {
+  auto uploaded = uploads_.extract(wanted.id());
+  return uploaded ? std::move(uploaded.mapped().task) : board_.begin(task_of(wanted), who);
+}
+
+const jobs::job* jobs::same_job(const pb::JobStart& wanted, const pb::Who& who) const {
+  const auto it = std::ranges::find_if(all_, [&](const auto& each) {
+    const job& j = *each.second;
+    return wanted.lasts() && lasts(j) && !j.over && goes_on(j) && j.who.name() == who.name() &&
+           is_same_work(j.wanted, wanted);
+  });
+  return it == all_.end() ? nullptr : it->second.get();
+}
+
+bool jobs::lasts(const job& j) { return j.wanted.lasts() && j.task.standing().id != 0; }
+
+// ------------------------------------------------------------------ behind it
+
+/// A backup is done when its client has read it.
+void jobs::end_task(const job& j, const tl::expected<pb::Image, error>& made) {
+  if (!made)
+    j.task.end(without_url(made.error(), j.wanted.image().url()));
+  else if (!made->name().empty())
+    j.task.done();
+  else if (j.given_up)
+    j.task.give_up();
+}
+
+const jobs::job* jobs::job_of_backup(std::string_view hash) const {
+  if (!store::is_of_backup(hash)) return nullptr;
+  std::uint64_t id = 0;
+  for (const char c : hash.substr(0, sizeof id)) id = id << 8U | static_cast<unsigned char>(c);
+  const auto it = all_.find(id);
+  return it == all_.end() ? nullptr : it->second.get();
+}
+
+void jobs::was_read(const pb::FileRead& piece) const {
+  const auto* j = job_of_backup(piece.hash());
+  if (j == nullptr) return;
+  const std::scoped_lock lock{j->mutex};
+  std::uint64_t done = 0;
+  std::uint64_t total = 0;
+  for (const auto& file : j->shown.image().files()) {
+    if (file.hash() == piece.hash() && piece.offset() >= file.bytes())
+      return piece.gives_up() ? j->task.give_up() : j->task.done();
+    if (file.hash() == piece.hash()) done = total + piece.offset();
+    total += file.bytes();
+  }
+  j->task.progress(pb::Task::SENDING, done, total);
+}
+
+std::optional<error> jobs::why_gone(const pb::FileRead& piece) const {
+  const auto* j = job_of_backup(piece.hash());
+  return j == nullptr ? std::nullopt : j->task.standing().stop;
+}
+
+void jobs::remove_backup(const job& j) const {
+  const std::scoped_lock lock{j.mutex};
+  for (const auto& file : j.shown.image().files())
+    if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
+}
+
+/// A job's own thread sees to it while it runs.
+void jobs::end_stopped_tasks() {
+  for (const auto& [id, j] : all_)
+    if (const auto stop = j->task.standing().stop; stop && j->over) {
+      remove_backup(*j);
+      j->task.end(*stop);
+    }
+  for (auto& [id, u] : uploads_)
+    if (const auto stop = u.task.standing().stop) {
+      for (const auto file : std::exchange(u.files, {})) ::unlink(path_of_upload(file).c_str());
+      u.task.end(*stop);
+    }
+  std::erase_if(uploads_,
+                [this](const auto& u) { return clock::now() - u.second.asked >= patience_; });
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,55 @@
+#include "runtime/images/task_board.hpp"
+
+#include "runtime/base/entropy.hpp"
+
+namespace blixard::images {
+
+running_task::~running_task() {
+  if (!board_) return;
+  give_up();
+  const std::scoped_lock lock{board_->mutex};
+  board_->all.forget(number_);
+}
+
+running_task& running_task::operator=(running_task&& other) noexcept {
+  board_.swap(other.board_);
+  std::swap(number_, other.number_);
+  return *this;
+}
+
+void running_task::progress(pb::Task::Step step, std::uint64_t done, std::uint64_t total) const {
+  if (!board_) return;
+  pb::Task::Progress now;
+  now.set_step(step);
+  now.set_done(done);
+  now.set_total(total);
+  const std::scoped_lock lock{board_->mutex};
+  board_->all.progress(number_, now);
+}
+
+void running_task::give_up() const {
+  end(make_error(errc::cancelled, "no client is waiting for it any more"));
+}
+
+void running_task::end(const error& how) const {
+  if (!board_) return;
+  const std::scoped_lock lock{board_->mutex};
+  board_->all.end(number_, how);
+}
+
+own_tasks::standing running_task::standing() const {
+  if (!board_) return {};
+  const std::scoped_lock lock{board_->mutex};
+  return board_->all.standing_of(number_);
+}
+
+task_board::task_board(node_id self)
+    : tasks_(std::make_shared<locked_tasks>(own_tasks{self, random_bits(), {}})) {}
+
+running_task task_board::begin(pb::Task what, const pb::Who& who) {
+  if (!is_open_) return {};
+  const auto number = with([&](own_tasks& all) { return all.begin(std::move(what), who); });
+  return number == 0 ? running_task{} : running_task{tasks_, number};
+}
+
+}  // namespace blixard::images

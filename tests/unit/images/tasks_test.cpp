@@ -1,0 +1,298 @@
+// Claims about a node's jobs as tasks: what it tells the cluster, and what it does when it hears.
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "messages/proto.hpp"
+#include "runtime/images/own_tasks.hpp"
+#include "runtime/images/piece.hpp"
+#include "runtime/images/stock.hpp"
+
+namespace blixard::images {
+namespace {
+
+constexpr std::uint64_t second_ns = 1'000'000'000;
+
+pb::Answer begun_as(std::uint64_t id) {
+  pb::Answer a;
+  a.mutable_tasks()->add_items()->set_id(id);
+  return a;
+}
+pb::Answer failed_with(errc code) {
+  pb::Answer a;
+  a.set_error(static_cast<std::uint32_t>(code));
+  return a;
+}
+pb::TaskItems one_row(std::uint64_t id, bool cancelled) {
+  auto rows = begun_as(id).tasks();
+  rows.mutable_items(0)->set_cancelled(cancelled);
+  return rows;
+}
+
+struct teller : ::testing::Test {
+  own_tasks all{node_id{1}, 7, {}};
+  std::uint64_t number = all.begin({}, {});
+  std::uint64_t now = 100 * second_ns;
+  std::uint64_t incarnation = 3;
+
+  /// What it says a second later; nothing: a command without anything in it.
+  own_tasks::word next() {
+    const auto due = all.due(incarnation, now += second_ns);
+    EXPECT_LE(due.size(), 1U);
+    return due.empty() ? own_tasks::word{} : due.front();
+  }
+  void is_at(std::uint64_t done) {
+    pb::Task::Progress p;
+    p.set_done(done);
+    p.set_total(1000);
+    all.progress(number, p);
+  }
+};
+
+TEST_F(teller, says_the_same_beginning_until_it_is_answered_and_only_then_the_end) {
+  const auto first = next();
+  ASSERT_EQ(first.command.task_begin().task().incarnation(), 3U);
+  EXPECT_NE(first.command.seq(), 0U);
+  is_at(500);
+  all.end(number, make_error(errc::disk_full, "no space"));
+  EXPECT_EQ(next().number, 0U) << "an answer may still come";
+  all.answered(first, failed_with(errc::leadership_lost), now);
+  EXPECT_EQ(next().command.SerializeAsString(), first.command.SerializeAsString());
+  now += 6 * second_ns;
+  EXPECT_EQ(next().command.SerializeAsString(), first.command.SerializeAsString());
+  all.answered(first, begun_as(12), now);
+  const auto last = next();
+  EXPECT_EQ(last.command.task_say().id(), 12U);
+  EXPECT_EQ(last.command.task_say().message(), "no space");
+  all.answered(last, failed_with(errc::no_leader), now);
+  all.answered(next(), {}, now);
+  now += 60 * second_ns;
+  EXPECT_EQ(next().number, 0U);
+}
+
+TEST_F(teller, begins_anew_as_the_next_incarnation_where_the_node_was_down) {
+  const auto first = next();
+  all.answered(first, failed_with(errc::conflict), now);
+  incarnation = 4;
+  const auto second = next();
+  EXPECT_GT(second.command.seq(), first.command.seq());
+  EXPECT_EQ(second.command.task_begin().task().incarnation(), 4U);
+}
+
+TEST_F(teller, says_each_tenth_and_else_every_five_seconds_that_something_has_moved) {
+  all.answered(next(), begun_as(12), now);
+  std::vector<std::uint64_t> said;
+  for (const std::uint64_t done : {10, 120, 130, 140, 150, 160, 170, 170, 170, 170, 170, 170}) {
+    is_at(done);
+    const auto word = next();
+    if (word.number == 0) continue;
+    said.push_back(word.command.task_say().progress().done());
+    all.answered(word, {}, now);
+  }
+  EXPECT_EQ(said, (std::vector<std::uint64_t>{120, 170}));
+}
+
+TEST_F(teller, stops_what_a_state_with_its_beginning_does_not_have) {
+  all.answered(next(), begun_as(12), now);
+  all.learn(log_index{11}, {});
+  all.learn(log_index{13}, one_row(12, false));
+  EXPECT_FALSE(all.standing_of(number).stop);
+  all.learn(log_index{14}, {});
+  EXPECT_EQ(all.standing_of(number).stop.value_or(error{}).code, errc::invalid_state);
+  EXPECT_FALSE(all.is_curious());
+}
+
+TEST_F(teller, has_no_more_open_than_its_limit) {
+  for (std::size_t i = 1; i < own_tasks::open_max; ++i) ASSERT_NE(all.begin({}, {}), 0U);
+  EXPECT_EQ(all.begin({}, {}), 0U);
+  all.answered(all.due(incarnation, now).front(), failed_with(errc::quota_exceeded), now);
+  EXPECT_TRUE(all.standing_of(number).is_known) << "it goes on without a task";
+  EXPECT_NE(all.begin({}, {}), 0U);
+}
+
+/// A node with the VM "web", whose snapshots take until the test ends them.
+struct working_node : ::testing::Test {
+  std::filesystem::path folder =
+      std::filesystem::temp_directory_path() / ("blixard-tasks." + std::to_string(::getpid()));
+  std::optional<stock> it;
+  std::mutex mutex;  // protects `order`
+  std::optional<vm::snapshot_order> order;
+  std::uint64_t now = 0;
+
+  void start(std::chrono::milliseconds patience = std::chrono::minutes{5}) {
+    std::filesystem::create_directories(folder / "images");
+    const auto look_up = [](const pb::Query&, const auto& done) {
+      pb::Answer a;
+      a.mutable_vm()->set_node(1);
+      done(a);
+    };
+    const auto snapshot = [this](vm::snapshot_order o) {
+      const std::scoped_lock lock{mutex};
+      order = std::move(o);
+    };
+    it.emplace(stock::settings{.data_dir = folder.string(),
+                               .self = node_id{1},
+                               .look_up = look_up,
+                               .snapshot = snapshot,
+                               .patience = patience});
+    ASSERT_TRUE(it->start(cluster_id{7}));
+    it->tasks().open();
+  }
+  void TearDown() override {
+    it.reset();
+    std::filesystem::remove_all(folder);
+  }
+
+  template <class Holds>
+  static bool comes_true(const Holds& holds) {
+    for (int i = 0; i < 6000 && !holds(); ++i)
+      std::this_thread::sleep_for(std::chrono::milliseconds{10});
+    return holds();
+  }
+  /// The cluster hears what is due, and calls it task 12. Returns the last word.
+  pb::Command hear() {
+    return it->tasks().with([this](own_tasks& all) {
+      pb::Command last;
+      for (const auto& word : all.due(3, now += 10 * second_ns)) {
+        all.answered(word, begun_as(12), now);
+        last = word.command;
+      }
+      return last;
+    });
+  }
+  void cancel() {
+    it->tasks().with([](own_tasks& all) { all.learn(log_index{20}, one_row(12, true)); });
+    it->tick();
+  }
+  pb::Job take(std::uint64_t id, const std::string& name, const std::string& who = "alice") {
+    pb::Query q;
+    q.mutable_who()->set_name(who);
+    q.mutable_job_start()->set_id(id);
+    q.mutable_job_start()->set_lasts(!name.empty());
+    q.mutable_job_start()->mutable_snapshot()->set_vm("web");
+    q.mutable_job_start()->mutable_snapshot()->set_name(name);
+    return it->answer(q).job();
+  }
+  pb::Job shown(std::uint64_t id) {
+    pb::Query q;
+    q.set_job_show(id);
+    return it->answer(q).job();
+  }
+  bool is_ordered() {
+    const std::scoped_lock lock{mutex};
+    return order.has_value();
+  }
+  /// Of a backup of 4096 bytes that waits to be read.
+  pb::FileRead backed_up() {
+    start();
+    (void)take(5, "");
+    EXPECT_EQ(hear().task_begin().task().kind(), pb::Task::BACKUP);
+    EXPECT_TRUE(comes_true([this] { return is_ordered(); }));
+    vm::snapshot_facts facts;
+    facts.disks.push_back({.bytes = 4096, .file = order->target + "-0"});
+    std::ofstream(facts.disks[0].file) << std::string(4096, 'x');
+    order->done(std::move(facts));
+    EXPECT_TRUE(comes_true([this] { return shown(5).ended(); }));
+    pb::FileRead read;
+    read.set_hash(shown(5).image().files(0).hash());
+    return read;
+  }
+  [[nodiscard]] bool has_file(const std::string& begin) const {
+    for (const auto& file : std::filesystem::directory_iterator(folder / "images"))
+      if (file.path().filename().string().starts_with(begin)) return true;
+    return false;
+  }
+};
+
+TEST_F(working_node, a_task_goes_on_without_its_client_and_the_same_command_finds_it) {
+  constexpr std::chrono::milliseconds patience{1500};
+  start(patience);
+  (void)take(5, "before");
+  ASSERT_EQ(hear().task_begin().task().kind(), pb::Task::SNAPSHOT);
+  ASSERT_TRUE(comes_true([this] { return is_ordered(); }));
+  const auto gone = std::chrono::steady_clock::now() + patience;
+  ASSERT_TRUE(comes_true([&] { return std::chrono::steady_clock::now() > gone; }));
+  EXPECT_TRUE(order->progress(30, 100));
+  EXPECT_EQ(hear().task_say().progress().total(), 100U);
+  const auto again = take(6, "before");
+  EXPECT_EQ(again.id(), 5U);
+  EXPECT_EQ(again.task(), 12U);
+  cancel();
+  ASSERT_TRUE(comes_true([this] { return shown(5).ended(); }));
+  EXPECT_EQ(shown(5).message(), "task 12 was cancelled");
+  EXPECT_EQ(static_cast<errc>(hear().task_say().error()), errc::cancelled);
+}
+
+TEST_F(working_node, the_same_work_of_another_name_is_a_job_of_its_own) {
+  start();
+  (void)take(5, "before");
+  (void)hear();
+  EXPECT_EQ(take(6, "before", "bob").id(), 6U);
+}
+
+TEST_F(working_node, an_upload_is_a_task_and_leaves_no_file_when_it_is_cancelled) {
+  start();
+  pb::Query q;
+  auto& piece = *q.mutable_upload();
+  piece.set_id(9);
+  piece.set_total(8192);
+  piece.mutable_purpose()->set_job(5);
+  piece.mutable_purpose()->set_name("debian");
+  piece.mutable_purpose()->set_tenant("shop");
+  EXPECT_FALSE(it->is_open_to(q, [](std::string_view tenant) { return tenant == "crm"; }));
+  ASSERT_EQ(it->answer(q).error(), 0U);
+  EXPECT_EQ(hear().task_begin().task().name(), "debian");
+  piece.clear_total();
+  piece.set_data(std::string(4096, '\1'));
+  ASSERT_EQ(it->answer(q).job().done_bytes(), 4096U);
+  EXPECT_EQ(hear().task_say().progress().ShortDebugString(),
+            "step: UPLOADING done: 4096 total: 8192");
+  cancel();
+  EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::cancelled);
+  EXPECT_FALSE(has_file("upload-"));
+  EXPECT_TRUE(hear().task_say().ended());
+}
+
+TEST_F(working_node, a_backup_is_done_when_its_client_has_read_it) {
+  auto read = backed_up();
+  read.set_offset(1024);
+  it->was_read(read);
+  EXPECT_EQ(hear().task_say().ShortDebugString(),
+            "id: 12 progress { step: SENDING done: 1024 total: 4096 }");
+  read.set_offset(4096);
+  it->was_read(read);
+  const auto last = hear().task_say();
+  EXPECT_TRUE(last.ended());
+  EXPECT_EQ(last.error(), 0U);
+}
+
+TEST_F(working_node, a_backup_that_its_client_gives_up_is_not_done) {
+  auto read = backed_up();
+  read.set_offset(4096);
+  read.set_gives_up(true);
+  it->was_read(read);
+  EXPECT_EQ(static_cast<errc>(hear().task_say().error()), errc::cancelled);
+}
+
+TEST_F(working_node, a_backup_that_is_cancelled_goes_and_its_reader_hears_why) {
+  const auto read = backed_up();
+  ASSERT_TRUE(comes_true([this] {
+    cancel();
+    return !has_file("backup-");
+  }));
+  pb::Answer a;
+  ASSERT_TRUE(parse(a, it->read(read, buffer::make(piece_head_max + 4096))));
+  EXPECT_EQ(a.message(), "task 12 was cancelled");
+  EXPECT_TRUE(hear().task_say().ended());
+}
+
+}  // namespace
+}  // namespace blixard::images
