@@ -20,6 +20,7 @@
 #include "runtime/repl/elsewhere.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/tasks.hpp"
 #include "runtime/repl/text_table.hpp"
 
 namespace blixard::repl {
@@ -131,8 +132,21 @@ class drain final : public procedure {
 
   task::step on_timer(task_clock now) override { return look(now); }
 
+  [[nodiscard]] std::string what_goes_on() const override {
+    if (!told_.answer) return {};
+    const auto id = task_id();
+    return id != 0 ? goes_on_as_task("the drain", id)
+                   : "the drain continues: `node undrain " + inv_.args[0] + "` ends it";
+  }
+
  private:
   enum class stage : std::uint8_t { votes, before, disks, room, told, leaving, loose, in_vain };
+
+  /// 0: the cluster knows no tasks, or was not told yet.
+  [[nodiscard]] std::uint64_t task_id() const {
+    if (!told_.answer || told_.answer->nodes().nodes().empty()) return 0;
+    return told_.answer->nodes().nodes(0).drain().index();
+  }
 
   task::step send(const tl::expected<invocation, error>& what, task_clock now) const {
     request_context c;
@@ -169,9 +183,10 @@ class drain final : public procedure {
   task::step look(task_clock now) {
     if (at_ == stage::votes) at_ = stage::before;
     if (until_.passed(now))
-      return finish_with(
-          result_of(make_error(errc::timeout, "timed out: " + said_,
-                               "the drain continues: `node show " + inv_.args[0] + "`")));
+      return finish_with(result_of(
+          make_error(errc::timeout, "timed out: " + said_,
+                     task_id() != 0 ? what_goes_on()
+                                    : "the drain continues: `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
     here_ = stay_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ = some_names{};
     room_ = elsewhere{};

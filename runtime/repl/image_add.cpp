@@ -61,8 +61,10 @@ class image_add final : public procedure {
   }
 
   std::vector<request> last_words() override {
-    return doing_ == work::job ? job_.last_words() : std::vector<request>{};
+    if (doing_ == work::upload) return {job_.end_before_start(file_->node())};
+    return job_.last_words();
   }
+  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
 
  private:
   enum class work : std::uint8_t { level, name, rights, upload, job };
@@ -107,13 +109,14 @@ class image_add final : public procedure {
     if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
       return begin_job({});
     doing_ = work::upload;
-    return file_->start({});
+    return file_->start({}, job_.purpose_of(wanted_));
   }
 
   task::step begin_job(node_id on) {
     doing_ = work::job;
     pb::JobStart what;
     *what.mutable_image() = wanted_;
+    what.set_lasts(true);
     return job_.start(std::move(what), on);
   }
 

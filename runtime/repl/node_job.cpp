@@ -5,6 +5,7 @@
 #include "runtime/base/entropy.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/tasks.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -31,6 +32,7 @@ class limited final : public procedure {
     return is_over_ ? give_up() : pass(work_->on_timer(now), now);
   }
   std::vector<request> last_words() override { return work_->last_words(); }
+  [[nodiscard]] std::string what_goes_on() const override { return work_->what_goes_on(); }
 
  private:
   task::step pass(task::step s, task_clock now) {
@@ -98,12 +100,24 @@ std::string progress_text(const std::string& doing, const std::string& subject, 
   return out;
 }
 
+node_job::node_job(std::string subject, std::uint32_t timeout_ms)
+    : subject_(std::move(subject)), timeout_ms_(timeout_ms), id_(random_bits()) {}
+
+pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
+  pb::Upload::Purpose out;
+  out.set_job(id_);
+  out.set_name(image.name());
+  out.set_tenant(image.tenant());
+  out.set_vm(image.vm());
+  return out;
+}
+
 task::step node_job::ask(const pb::Query& q) const {
   return send_one(ask_node(q, on_, timeout_ms_));
 }
 
 task::step node_job::start(pb::JobStart what, node_id on) {
-  id_ = random_bits();
+  is_started_ = true;
   on_ = on;
   what.set_id(id_);
   pb::Query q;
@@ -118,8 +132,14 @@ task::step node_job::on_timer() {
 }
 
 std::vector<request> node_job::last_words() const {
-  if (id_ == 0) return {};
+  if (!is_started_) return {};
   return {end_on_node(id_, on_)};
+}
+
+request node_job::end_before_start(node_id on) const { return end_on_node(id_, on); }
+
+std::string node_job::what_goes_on() const {
+  return task_ == 0 ? std::string{} : goes_on_as_task(subject_, task_);
 }
 
 std::optional<task::step> node_job::on_reply(const reply& r) {
@@ -134,6 +154,8 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
   lost_ = 0;
   on_ = got.node;
   const auto& job = got.answer->job();
+  if (job.id() != 0) id_ = job.id();  // the same work may have been under way
+  task_ = job.task();
   if (!job.ended()) {
     wait.progress = progress_text(job.doing(), subject_, job.done_bytes(), job.total_bytes());
     return wait;

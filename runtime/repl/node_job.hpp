@@ -29,9 +29,10 @@ inline constexpr std::string_view has_time_limit = "own --timeout";
 class node_job {
  public:
   /// `subject`: what the progress is about, as in "image web".
-  node_job(std::string subject, std::uint32_t timeout_ms)
-      : subject_(std::move(subject)), timeout_ms_(timeout_ms) {}
+  node_job(std::string subject, std::uint32_t timeout_ms);
 
+  /// pb::Upload.purpose, for the files that it is to be started with.
+  [[nodiscard]] pb::Upload::Purpose purpose_of(const pb::ImageImport& image) const;
   /// `on`: which node; 0: the one that is asked.
   [[nodiscard]] task::step start(pb::JobStart what, node_id on);
   /// Takes an answer. Nothing: it has ended, see end().
@@ -39,6 +40,10 @@ class node_job {
   [[nodiscard]] task::step on_timer();
   /// What tells the node that nobody waits for it any more.
   [[nodiscard]] std::vector<request> last_words() const;
+  /// The same while its files are on their way to that node.
+  [[nodiscard]] request end_before_start(node_id on) const;
+  /// As task::what_goes_on, of one that was started with pb::JobStart.lasts.
+  [[nodiscard]] std::string what_goes_on() const;
   /// The image that came of it, as `image show` has it; or why there is none.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
 
@@ -47,7 +52,9 @@ class node_job {
 
   const std::string subject_;
   const std::uint32_t timeout_ms_;
-  std::uint64_t id_ = 0;
+  std::uint64_t id_;
+  bool is_started_ = false;
+  std::uint64_t task_ = 0;  // 0: it is none, or not yet
   node_id on_;
   int lost_ = 0;  // answers in a row
   command_result end_;

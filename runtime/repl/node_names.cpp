@@ -136,7 +136,8 @@ bool tells_of_nodes(const command_result& r) {
   if (r.failure.message.find(before_id) != std::string::npos) return true;
   if (!r.answer) return false;
   const auto& a = *r.answer;
-  return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks();
+  return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks() ||
+         a.has_tasks();
 }
 
 const node_names& invocation::names() const {

@@ -98,6 +98,7 @@ class snapshot_create final : public procedure {
                                       "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
+    what.set_lasts(true);
     auto& take = *what.mutable_snapshot();
     take.set_tenant(wanted_->tenant);
     take.set_vm(wanted_->vm);
@@ -106,6 +107,7 @@ class snapshot_create final : public procedure {
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
   std::vector<request> last_words() override { return job_.last_words(); }
+  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
 
  private:
   const invocation inv_;

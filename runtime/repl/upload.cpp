@@ -53,8 +53,9 @@ tl::expected<void, error> upload::open() {
   return {};
 }
 
-task::step upload::start(node_id on) {
+task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
   on_ = on;
+  purpose_ = std::move(purpose);
   return ask_how_far();
 }
 
@@ -69,6 +70,7 @@ task::step upload::ask_how_far() {
   q.mutable_upload()->set_id(id_);
   q.mutable_upload()->set_total(size_);
   q.mutable_upload()->set_takes(takes_);
+  *q.mutable_upload()->mutable_purpose() = purpose_;
   return send_one(ask_node(q, on_, timeout_ms_));
 }
 
@@ -119,6 +121,7 @@ task::step upload::send_more() {
     auto& piece = *q.mutable_upload();
     piece.set_id(id_);
     piece.set_offset(*sent_);
+    *piece.mutable_purpose() = purpose_;
     auto& data = *piece.mutable_data();
     data.resize(std::min<std::uint64_t>(piece_bytes, size_ - *sent_));
     const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(*sent_));

@@ -9,6 +9,7 @@
 #include <tl/expected.hpp>
 #include <vector>
 
+#include "messages/images.pb.h"
 #include "messages/unique_fd.hpp"
 #include "runtime/repl/procedure.hpp"
 
@@ -23,7 +24,7 @@ class upload {
   /// Errors: not_found, invalid_argument.
   [[nodiscard]] tl::expected<void, error> open();
   /// `on`: which node; 0: the one that is asked. @pre open()
-  [[nodiscard]] task::step start(node_id on);
+  [[nodiscard]] task::step start(node_id on, pb::Upload::Purpose purpose);
   /// Takes an answer. Nothing: it has ended, see end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
   [[nodiscard]] task::step on_timer() { return ask_how_far(); }
@@ -47,6 +48,7 @@ class upload {
   std::uint64_t size_ = 0;
   std::uint64_t takes_ = 0;  // of these, without holes
   node_id on_;
+  pb::Upload::Purpose purpose_;
   std::optional<std::uint64_t> sent_;  // up to there; nothing: it is not known how far it is
   std::uint64_t done_ = 0;             // that is there
   int under_way_ = 0;                  // pieces

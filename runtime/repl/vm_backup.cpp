@@ -266,8 +266,11 @@ class backup_create final : public procedure {
   /// Who asks for what lies behind the end of a snapshot has read it.
   [[nodiscard]] std::vector<request> what_forgets() const {
     std::vector<request> out;
-    for (const auto& one : image_.files())
-      out.push_back(ask_node(read_at(one, one.bytes()), on_, timeout_ms_));
+    for (const auto& one : image_.files()) {
+      auto q = read_at(one, one.bytes());
+      q.mutable_file_read()->set_gives_up(disk_ < image_.files_size());
+      out.push_back(ask_node(q, on_, timeout_ms_));
+    }
     return out;
   }
 

@@ -274,19 +274,27 @@ class backup_restore final : public procedure {
     if (got.ok()) return make_vm(now);
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     doing_ = work::upload;
-    return files_.front().start({});
+    return files_.front().start({}, job_.purpose_of(image_to_add()));
+  }
+
+  /// Without its files.
+  [[nodiscard]] pb::ImageImport image_to_add() const {
+    pb::ImageImport out;
+    out.set_name(image_.name());
+    out.set_passing(true);
+    out.set_tenant(image_.tenant());
+    out.set_vm(create_.spec().name());
+    return out;
   }
 
   /// All of them to the node that has the first.
   task::step send_next() {
     const auto on = files_[sent_].node();
-    if (++sent_ < files_.size()) return files_[sent_].start(on);
+    if (++sent_ < files_.size()) return files_[sent_].start(on, job_.purpose_of(image_to_add()));
     doing_ = work::job;
     pb::JobStart what;
     auto& wanted = *what.mutable_image();
-    wanted.set_name(image_.name());
-    wanted.set_passing(true);
-    wanted.set_tenant(image_.tenant());
+    wanted = image_to_add();
     wanted.set_upload(files_.front().id());
     wanted.set_hash(manifest_.files.front().sha256);
     for (std::size_t i = 1; i < files_.size(); ++i) {

@@ -113,14 +113,20 @@ class driver {
     }
   }
 
-  /// Nodes hear that nobody waits any more, if they can be reached at once.
+  /// Nodes hear that nobody waits any more, if they can be reached at once. A task goes on.
   command_result give_up() {
+    const auto goes_on = task_.what_goes_on();
+    const bool is_in_doubt = !calls_.empty() && goes_on.empty();
     auto end =
         result_of(make_error(errc::cancelled, "interrupted",
-                             calls_.empty() ? "" : "requests already sent may still take effect"));
+                             is_in_doubt ? "requests already sent may still take effect" : ""));
     if (shows_progress_) hooks_.progress({});
     for (const auto id : calls_) port_.cancel(id);
     calls_.clear();
+    if (!goes_on.empty()) {
+      if (hooks_.note) hooks_.note(goes_on);  // at once: a signal may end the process next
+      return end;
+    }
     for (const auto& last : task_.last_words()) {
       const auto id = std::make_shared<call_id>(0);
       *id = port_.submit(last, [this, id](const reply&) { calls_.erase(*id); });

@@ -1,0 +1,139 @@
+#!/usr/bin/env python3
+"""What takes its time is seen from every node, outlives its client, and can be cancelled."""
+import hashlib
+import http.server
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from harness import BIN, PATIENCE, SharedCluster, environment, eventually, main  # noqa: E402
+
+DISK = bytes(range(1, 256)) * 8192
+
+
+class HalfWay(http.server.BaseHTTPRequestHandler):
+    """Sends half of the disk, and the rest when the test says so."""
+
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(DISK)))
+        self.end_headers()
+        self.wfile.write(DISK[: len(DISK) // 2])
+        self.server.rest.wait(PATIENCE)
+        try:
+            self.wfile.write(DISK[len(DISK) // 2 :])
+        except OSError:
+            pass  # it was cancelled
+
+    def log_message(self, *_):
+        pass
+
+
+class Tasks(SharedCluster):
+    size = 3
+
+    def setUp(self):
+        super().setUp()
+        eventually("the cluster knows tasks", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), HalfWay)
+        self.server.rest = threading.Event()
+        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        self.addCleanup(self.server.server_close)
+        self.addCleanup(self.server.shutdown)
+        self.addCleanup(self.server.rest.set)
+
+    def client(self, node, *words):
+        client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
+                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        self.addCleanup(client.communicate)
+        self.addCleanup(client.kill)
+        return client
+
+    def download(self, node, name):
+        url = f"http://127.0.0.1:{self.server.server_port}/disk.raw"
+        return self.client(node, "image", "add", name, url, "--sha256", hashlib.sha256(DISK).hexdigest())
+
+    def tasks(self, *filters):
+        code, answer = self.nodes.ctl("task", "list", *filters)
+        return answer["result"]["tasks"] if code == 0 else None
+
+    def the_task(self, holds, *filters):
+        return eventually(lambda: f"the task: {self.tasks()}",
+                          lambda: next((t for t in self.tasks(*filters) or [] if holds(t)), None))
+
+    def half_way(self):
+        return self.the_task(lambda t: (t["percent"] or 0) >= 40)
+
+    def is_over(self, task, how):
+        eventually(lambda: f"no tasks: {self.tasks()}", lambda: self.tasks() == [])
+        events = self.nodes.ok("event", "list", "--from", str(task["id"]))["events"]
+        told = [e["text"] for e in events if task["what"] in e["text"]]
+        self.assertIn("has begun", told[0])
+        self.assertIn(how, told[-1])
+
+    def interrupt(self, client, task):
+        client.send_signal(signal.SIGINT)
+        self.assertEqual(client.wait(PATIENCE), -signal.SIGINT)
+        self.assertEqual(re.findall(r"`task show (\d+)`", client.stderr.read()), [str(task["id"])])
+
+    def test_a_download_outlives_its_client_and_the_leader(self):
+        leader, worker = self.nodes.leader(), self.nodes.followers()[0]
+        client = self.download(worker, "kept")
+        task = self.half_way()
+        self.assertEqual((task["kind"], task["name"], task["node"], task["step"], task["total_bytes"]),
+                         ("image", "kept", worker.number, "downloading", len(DISK)))
+        self.interrupt(client, task)
+        leader.kill()
+        self.server.rest.set()
+        self.is_over(task, "is done")
+        self.assertEqual(self.nodes.ok("image", "show", "kept")["files"][0]["bytes"], len(DISK))
+        leader.start()
+        self.nodes.wait_ready()
+
+    def test_a_download_that_is_cancelled_leaves_nothing(self):
+        worker = self.nodes[1]
+        client = self.download(worker, "unwanted")
+        task = self.half_way()
+        self.nodes[2].ok("task", "cancel", str(task["id"]))
+        self.assertNotEqual(client.wait(PATIENCE), 0)
+        self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
+        self.is_over(task, "was cancelled")
+        self.assertEqual(list((worker.data / "images").glob("job-*")), [])
+        self.assertEqual(self.nodes.ctl("image", "show", "unwanted")[1]["error"]["code"], "not_found")
+
+    def test_a_download_that_fails_keeps_its_url_out_of_the_events(self):
+        self.server.rest.set()
+        url = f"http://127.0.0.1:{self.server.server_port}/disk.raw?key=secret"
+        self.assertIn(url, self.nodes.ctl("image", "add", "other", url, "--sha256", "0" * 64)[1]["error"]["message"])
+        failed = eventually("it has failed", lambda: [
+            e["text"] for e in self.nodes.ok("event", "list", "--kind", "task.failed")["events"]
+            if "image add other" in e["text"]])
+        self.assertIn("has failed: the download has the sha256", failed[0])
+        self.assertNotIn("secret", failed[0])
+
+    def test_a_download_ends_with_its_node(self):
+        worker = self.nodes.followers()[0]
+        self.download(worker, "lost")
+        task = self.half_way()
+        worker.kill()
+        worker.start()
+        self.is_over(task, f"has failed: node {worker.number} ")
+        self.nodes.wait_ready()
+
+    def test_a_drain_says_what_it_waits_for_and_can_be_cancelled(self):
+        self.nodes.ok("vm", "create", "pinned", "--node", "3", "--memory", "32M", "--command", "sleep 1000")
+        self.nodes.ok("node", "drain", "3", "--leave")
+        task = self.the_task(lambda t: t["kind"] == "drain", "--node", "3")
+        self.assertEqual([(w["code"], w["vm"]) for w in self.nodes.ok("task", "show", str(task["id"]))["waits"]],
+                         [("is_bound", "pinned")])
+        self.nodes.ok("task", "cancel", str(task["id"]))
+        self.is_over(task, "was cancelled")
+        self.assertEqual(self.nodes.ok("node", "show", "3")["state"], "ready")
+
+
+if __name__ == "__main__":
+    main()
