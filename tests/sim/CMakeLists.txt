@@ -5,13 +5,14 @@ if(BLIXARD_TOGETHER)
   blixard_together(sim_sources
     "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
+    "driver_tasks.cpp task_model.cpp"
     "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
     "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
 endif()
 add_library(blixard_sim STATIC ${sim_sources})
 target_link_libraries(blixard_sim PUBLIC
   blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state blixard_routing
-  blixard_proto)
+  blixard_own_tasks blixard_proto)
 
 # One thread: the usual heap would take half of the time for what it need not do. Sanitizers watch
 # the usual one.
@@ -73,7 +74,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       restart_forgets_vote restart_loses_tail ack_before_commit fail_when_unknown
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
-      absent_know_all
+      absent_know_all task_begun_twice image_without_task
       ${founding_bugs} ${rights_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
@@ -90,6 +91,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault recover=0.01 --fault restore=0.01)  # nor is a majority lost for good
     elseif(name IN_LIST rights_bugs)
       set(more --fault rights=0.9)  # nor do most clusters have rights
+    elseif(name STREQUAL task_begun_twice OR name STREQUAL image_without_task)
+      set(more --fault tasks=0.5)  # nor tasks
     elseif(name STREQUAL vote_by_one_side)
       set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
     elseif(name STREQUAL absent_know_all)

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/cluster.pb.h"
+#include "tests/sim/task_model.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {
@@ -34,6 +35,10 @@ void world::end() {
   for (std::uint64_t key = 0; key < values.size(); ++key)
     clients_->final_read(key, values[key], now_);
   check_histories();
+  const auto healed = leader()->machine().applied_index();
+  for (const auto until = now_ + patience;
+       tasks_ && generation() == 0 && tasks_->has_job_of(healed); step())
+    if (now_ > until) throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
 }
 
 void world::heal() {

@@ -242,6 +242,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
   }
+  if (o.seed % 16 == 5) {
+    const auto at = static_cast<std::size_t>(fault::tasks);
+    out[at] = o.fixed[at].value_or(300'000);
+  }
   if (o.seed % 16 == 6) {
     const auto at = static_cast<std::size_t>(fault::rights);
     out[at] = o.fixed[at].value_or(700'000);

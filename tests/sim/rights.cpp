@@ -9,6 +9,7 @@
 #include "tests/sim/events_model.hpp"
 #include "tests/sim/officials.hpp"
 #include "tests/sim/rights_model.hpp"
+#include "tests/sim/task_model.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {
@@ -45,6 +46,7 @@ void world::official_answered(const client_reply& r) const {
 
 void world::applied(const site& where, const entry& e, const pb::Answer& answer,
                     const state::machine& after) {
+  if (tasks_ && where.generation == 0) tasks_->applied(e, answer, after);
   if (!rights_ || where.generation != 0) return;
   rights_->model.applied(e, answer, after);
   rights_->events.applied(e, answer, after);

@@ -6,6 +6,7 @@
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/net/handshake.hpp"
+#include "tests/sim/task_model.hpp"
 
 namespace blixard::sim {
 namespace {
@@ -26,6 +27,7 @@ world::world(const options& o) : options_(o), dice_(o.seed), dials_(draw_dials(o
   later(20 * ms, [this] { nemesis(); });
   if (addresses_change_) look_for_moved();
   if (settings_.rights) begin_with_rights();
+  if (settings_.tasks != 0) tasks_ = std::make_shared<task_model>();
 }
 
 // ---------------------------------------------------------------- the start
@@ -62,6 +64,7 @@ void world::settle_parameters() {
   }
   addresses_change_ = dial(fault::moved) != 0 || dial(fault::all_moved) != 0;
   settings_.rights = dial(fault::rights) != 0;
+  settings_.tasks = dial(fault::tasks);
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;

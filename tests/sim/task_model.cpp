@@ -1,0 +1,85 @@
+#include "tests/sim/task_model.hpp"
+
+#include <algorithm>
+
+#include "messages/proto.hpp"
+#include "runtime/state/inventory.hpp"
+#include "tests/sim/failure.hpp"
+
+namespace blixard::sim {
+namespace {
+
+void check_drains(const state::machine& after) {
+  after.inventory()->nodes.for_each([&](const state::node_usage& n) {
+    const bool has_vms = !after.vms_on(n.id).empty();
+    const bool has_something = has_vms || n.allocated.disk_bytes != 0;
+    if (n.facts->has_drain() && (!n.facts->draining() || !has_something))
+      throw failure("drains end", "the drain of node " + to_string(n.id) + " is over, and a task");
+  });
+}
+
+}  // namespace
+
+void task_model::applied(const entry& e, const pb::Answer& answer, const state::machine& after) {
+  if (e.index <= last_) return;
+  last_ = e.index;
+  pb::Command c;
+  if (e.kind == entry_kind::normal && parse(c, e.data) && answer.error() == 0)
+    take(c, e.index, answer);
+  std::erase_if(running_, [&](const auto& each) {
+    const auto node = after.node(each.second.node);
+    return node->incarnation() != each.second.incarnation || node->state() == pb::NODE_DOWN ||
+           node->state() == pb::NODE_LEFT;
+  });
+  compare(after);
+  check_drains(after);
+}
+
+void task_model::take(const pb::Command& c, log_index index, const pb::Answer& answer) {
+  if (c.has_task_begin()) {
+    const auto& task = c.task_begin().task();
+    const auto id = answer.tasks().items(0).id();
+    const auto known = ids_.try_emplace(task.vm(), index.value());
+    if (known.first->second != id)
+      throw failure("one task per job", "job " + task.vm() + " is task " +
+                                            std::to_string(known.first->second) + " and task " +
+                                            std::to_string(id));
+    if (known.second) running_[id] = {node_id{task.node()}, task.incarnation()};
+  } else if (c.has_task_cancel()) {
+    if (const auto it = running_.find(c.task_cancel()); it != running_.end())
+      it->second.cancelled = true;
+  } else if (c.task_say().ended()) {
+    running_.erase(c.task_say().id());
+  } else if (c.has_image_add() && answer.images().items(0).created_index() == index.value()) {
+    const auto& name = c.image_add().image().files(0).disk();
+    const auto it = running_.find(ids_[name]);
+    if (it == running_.end() || it->second.cancelled)
+      throw failure("cancel or end", "job " + name + " has added its image at index " +
+                                         to_string(index) + ", behind the end of its task");
+    running_.erase(it);
+  }
+}
+
+void task_model::compare(const state::machine& after) const {
+  pb::Query q;
+  q.mutable_task_list()->set_only_jobs(true);
+  after.inventory()->nodes.for_each([&](const state::node_usage& n) {  // as root on a member
+    if (!n.facts->removed() && n.facts->state() != pb::NODE_LEFT)
+      q.mutable_who()->set_node(n.id.value());
+  });
+  const auto listed = after.answer(q);
+  const auto is_same = [](const pb::Task& task, const auto& each) {
+    return task.id() == each.first && task.cancelled() == each.second.cancelled;
+  };
+  const auto& tasks = listed.tasks().items();
+  if (!std::equal(tasks.begin(), tasks.end(), running_.begin(), running_.end(), is_same))
+    throw failure("tasks as the log says", std::to_string(running_.size()) + " jobs run at index " +
+                                               to_string(last_) + ", and the state has " +
+                                               listed.tasks().ShortDebugString());
+}
+
+bool task_model::has_job_of(log_index then) const {
+  return !running_.empty() && running_.begin()->first <= then.value();
+}
+
+}  // namespace blixard::sim
