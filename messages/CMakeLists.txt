@@ -16,4 +16,4 @@ target_compile_options(blixard_proto PRIVATE -w $<$<BOOL:${BLIXARD_SANITIZE}>:-O
 target_link_libraries(blixard_proto PUBLIC protobuf::libprotobuf)
 
 # The vocabulary without Protobuf: ids, errors, buffers, frames. Everything links this.
-blixard_library(messages SOURCES block_pool.cpp buffer.cpp check.cpp errc.cpp frame.cpp)
+blixard_library(messages SOURCES block_pool.cpp buffer.cpp check.cpp errc.cpp frame.cpp http.cpp)

@@ -23,8 +23,8 @@
 #include <thread>
 #include <utility>
 
+#include "messages/http.hpp"
 #include "messages/unique_fd.hpp"
-#include "metrics/http.hpp"
 
 namespace blixard::metrics {
 namespace {
@@ -110,7 +110,7 @@ http_answer health_answer(const char* what, const std::function<readiness()>& so
 
 http_answer answer_to(const http_request& request, const exposer_sources& sources) try {
   if (request.method != "GET" && request.method != "HEAD")
-    return {.status = 405, .body = "only GET and HEAD\n"};
+    return {.status = 405, .headers = "Allow: GET, HEAD\r\n", .body = "only GET and HEAD\n"};
   constexpr std::string_view samples = "text/plain; version=0.0.4; charset=utf-8";
   if (request.path == "/metrics") return {.content_type = samples, .body = sources.metrics()};
   if (request.path == "/metrics/vms" && sources.vms) {
@@ -266,6 +266,8 @@ void exposer::server::answer_all(connection& c, clock::time_point now) {
     const auto parsed = parse_http_request(c.in);
     if (!parsed) {
       refuse(c, parsed.error(), now);
+    } else if (parsed->has_value() && (*parsed)->has_body()) {
+      refuse(c, 413, now);
     } else if (parsed->has_value()) {
       const auto& request = **parsed;
       c.keep_alive = request.keep_alive;

@@ -1,5 +1,5 @@
 // The request parser and the answers' bytes.
-#include "metrics/http.hpp"
+#include "messages/http.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,8 +7,9 @@
 #include <random>
 #include <string>
 #include <string_view>
+#include <vector>
 
-namespace blixard::metrics {
+namespace blixard {
 namespace {
 
 using namespace std::string_view_literals;
@@ -69,8 +70,14 @@ TEST(http_request, refuses_what_it_does_not_understand) {
       {"GET / HTTP/1.1\r\nno colon\r\n\r\n", 400},
       {"GET / HTTP/1.1\r\n: nameless\r\n\r\n", 400},
       {"GET / HTTP/1.1\r\nHost : space\r\n\r\n", 400},
-      {"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello", 413},
-      {"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", 413},
+      {"GET / HTTP/1.1\r\nA: b\r\n folded\r\n\r\n", 400},
+      {"GET / HTTP/1.1\r\nA: b\nContent-Length: 5\r\n\r\n", 400},
+      {"GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nContent-Length: +5\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n", 501},
       {std::string("GET /\0 HTTP/1.1\r\n\r\n", 19), 400},
   };
   for (const auto& c : cases) {
@@ -82,7 +89,49 @@ TEST(http_request, refuses_what_it_does_not_understand) {
 
 TEST(http_request, a_body_of_length_zero_is_none) {
   const auto parsed = parse_http_request("GET / HTTP/1.1\r\nContent-Length: 0\r\n\r\n");
-  EXPECT_TRUE(parsed && *parsed);
+  ASSERT_TRUE(parsed && *parsed);
+  EXPECT_FALSE((*parsed)->has_body());
+}
+
+TEST(http_request, has_its_query_its_headers_and_the_length_of_its_body) {
+  const auto parsed = parse_http_request(
+      "POST /a?b=c HTTP/1.1\r\ncontent-LENGTH:  12 \r\nConnection: x, Upgrade\r\n\r\n");
+  ASSERT_TRUE(parsed && *parsed);
+  EXPECT_EQ((*parsed)->query, "b=c");
+  EXPECT_EQ((*parsed)->body_bytes, 12U);
+  EXPECT_EQ((*parsed)->header("Content-Length"), "12");
+  EXPECT_EQ((*parsed)->header("Host"), std::nullopt);
+  EXPECT_TRUE((*parsed)->lists("connection", "upgrade"));
+  EXPECT_FALSE((*parsed)->lists("connection", "up"));
+}
+
+TEST(http_chunks, give_the_same_body_at_every_cut_and_leave_what_follows) {
+  const std::string_view whole = "3;x=y\r\nabc\r\nA\r\n0123\r\n6789\r\n0\r\nTrailer: 1\r\n\r\nGET";
+  for (std::size_t cut = 0; cut < whole.size(); ++cut) {
+    http_chunks chunks;
+    std::string body;
+    const auto first = chunks.take(whole.substr(0, cut), body).value();
+    const auto second = chunks.take(whole.substr(first), body).value();
+    EXPECT_TRUE(chunks.is_complete());
+    EXPECT_EQ(body, "abc0123\r\n6789");
+    EXPECT_EQ(whole.substr(first + second), "GET");
+  }
+}
+
+TEST(http_chunks, refuse_wrong_sizes_wrong_ends_and_endless_lines) {
+  for (const auto& bytes :
+       std::vector<std::string>{"x\r\n", "\r\n", "-1\r\n", "1\r\nab\r\n", "1;\n\r\n",
+                                "10000000000000000\r\n", std::string(1024, '0')}) {
+    std::string body;
+    EXPECT_FALSE(http_chunks{}.take(bytes, body)) << bytes;
+  }
+}
+
+TEST(http_query, is_decoded_and_keeps_its_order) {
+  using pairs = std::vector<std::pair<std::string, std::string>>;
+  EXPECT_EQ(parse_http_query("l=a=b&&x&l=%c3%BC+%2B"),
+            (pairs{{"l", "a=b"}, {"x", ""}, {"l", "ü +"}}));
+  for (const auto* wrong : {"a=%", "a=%4", "a=%4g", "%-1=a"}) EXPECT_FALSE(parse_http_query(wrong));
 }
 
 TEST(http_request, any_bytes_give_a_request_inside_them_a_status_or_nothing) {
@@ -111,7 +160,7 @@ TEST(http_request, any_bytes_give_a_request_inside_them_a_status_or_nothing) {
     }
     const auto parsed = parse_http_request(bytes);
     if (!parsed) {
-      ASSERT_THAT(parsed.error(), ::testing::AnyOf(400, 413, 505)) << bytes;
+      ASSERT_THAT(parsed.error(), ::testing::AnyOf(400, 501, 505)) << bytes;
     } else if (*parsed) {
       const auto& r = **parsed;
       ASSERT_LE(r.size, bytes.size());
@@ -134,4 +183,4 @@ TEST(http_answer, has_length_type_and_connection) {
 }
 
 }  // namespace
-}  // namespace blixard::metrics
+}  // namespace blixard
