@@ -1,8 +1,8 @@
 # What runs commands: terminals, lines of JSON, and what waits for answers.
 blixard_library(shell
-  SOURCES console.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp raw_terminal.cpp shell.cpp terminal.cpp typed.cpp
+  SOURCES console.cpp console_link.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp raw_terminal.cpp shell.cpp terminal.cpp typed.cpp
   TOGETHER
-    "console.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp typed.cpp"
+    "console.cpp console_link.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp typed.cpp"
     "raw_terminal.cpp shell.cpp terminal.cpp"
   LINK
     blixard_repl

@@ -1,11 +1,5 @@
-// `vm console`: a VM's console on a terminal, or between standard input and output.
-//
-//     terminal ─► typed ─► ConsoleWrite ─► the VM's node ─► the VM
-//              ◄── shown ◄─ ConsolePiece ◄─ its console log ◄──┘
-//
-// It asks for the next piece when it has shown the one before, by offset: a terminal that does not
-// keep up holds up nobody, and what is printed while a connection is lost comes later. What is
-// typed goes out in order, one request at a time, and is never sent twice.
+// `vm console`: a VM's console (console_link.hpp) on a terminal, or between standard input and
+// output.
 #pragma once
 
 #include <cstdio>
