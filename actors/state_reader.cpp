@@ -180,6 +180,7 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
       rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
+      rule{q::kTrial, uses::data, needs::any_operator, &state_reader::trial},
       rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
       rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
       rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
@@ -242,6 +243,10 @@ void state_reader::whoami(const origin& from, const pb::Query& q, const frame_pt
     return static_cast<std::size_t>(caller.addresses_size()) < net::word::addresses_max;
   });
   answer(from, a);
+}
+
+void state_reader::trial(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  if (const auto why = trials_.begin(from, q, machine_)) refuse(from, *why);
 }
 
 void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {

@@ -19,6 +19,7 @@
 #include "actors/links.hpp"
 #include "actors/read_turns.hpp"
 #include "actors/state_metrics.hpp"
+#include "actors/trials.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/state/machine.hpp"
 
@@ -91,6 +92,7 @@ class state_reader {
   void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_hosts(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void trial(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
   [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
   void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
@@ -132,6 +134,7 @@ class state_reader {
   std::vector<follower> followers_;
   log_index followed_to_;  // the last event when they were looked at
   backups backups_{to_, facts_};
+  trials trials_{to_, facts_};
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
 };
 

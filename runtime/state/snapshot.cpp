@@ -6,6 +6,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "messages/proto.hpp"
 #include "runtime/base/planted.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/tables.hpp"
@@ -184,6 +185,36 @@ bool restore(const pb::SnapshotRecord& record, Tables& into) {
 }
 
 }  // namespace
+
+// The indexes of a machine cannot be shared with another one. So the command is applied to a
+// machine that is loaded from this view, without what no such command reads.
+pb::Answer snapshot_view::trial(const pb::Command& command) const {
+  const auto t = std::make_unique<machine::tables>();
+  const auto& in = fleet_of(*parts_).inventory;
+  t->applied = parts_->applied;
+  t->applied_term = parts_->applied_term;
+  t->next_vm_id = parts_->next_vm_id;
+  t->vms_and_nodes.restore_level(in.level);
+  const byte_sink into = [&](std::span<const std::byte> records) {
+    pb::SnapshotRecord record;
+    for (record_reader one{records}; !one.at_end();) CHECK(one.next(record) && restore(record, *t));
+    return true;
+  };
+  record_writer out{into};
+  const auto add = [&]<class Copy>(const Copy& table) {
+    if (!std::is_same_v<Copy, key_table::copy> && !std::is_same_v<Copy, session_copy> &&
+        !std::is_same_v<Copy, event_table::copy>)
+      table.write(out);
+  };
+  std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
+  out.flush();
+  t->vms_and_nodes.restore_versions(in.version, in.summary_version, in.round_robin);
+  applied_result result;
+  t->apply({.term = t->applied_term, .index = t->applied.next(), .data = to_slice(command)},
+           result);
+  result.answer->set_index(parts_->applied.value());
+  return std::move(*result.answer);
+}
 
 tl::expected<snapshot_context, error> machine::load(std::span<const std::byte> bytes) {
   record_reader in{bytes};
