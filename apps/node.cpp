@@ -3,13 +3,12 @@
 //
 //   main thread     starts everything, then waits for a signal
 //   I/O loop        transport, router, raft, node-state, cache      WAL loop   wal actor
-//   CAF scheduler   planner, vm, repl        supervisor   VMs       exposer    HTTP
+//   CAF scheduler   planner, vm, repl        supervisor   VMs       exposer    metrics
+//   HTTP loop       the API, the page
 #include "apps/node.hpp"
 
 #include <fmt/format.h>
-#include <malloc.h>
 #include <signal.h>
-#include <spdlog/sinks/stdout_color_sinks.h>
 #include <spdlog/spdlog.h>
 #include <sys/prctl.h>
 #include <unistd.h>
@@ -40,9 +39,11 @@
 #include "apps/core_config.hpp"
 #include "apps/member_search.hpp"
 #include "apps/node_disk.hpp"
+#include "apps/node_http.hpp"
 #include "apps/node_images.hpp"
 #include "apps/node_metrics.hpp"
 #include "apps/node_network.hpp"
+#include "apps/node_process.hpp"
 #include "apps/node_ready.hpp"
 #include "apps/node_self.hpp"
 #include "apps/node_stop.hpp"
@@ -94,27 +95,6 @@ void print_event(const nlohmann::ordered_json& event) {
   _exit(code);
 }
 
-void start_logging(const std::string& level) {
-  const bool plain = std::getenv("NO_COLOR") != nullptr;
-  auto logger = spdlog::stderr_color_mt(
-      "blixard", plain ? spdlog::color_mode::never : spdlog::color_mode::automatic);
-  logger->set_pattern("%Y-%m-%dT%H:%M:%S.%e %^%l%$ %v");
-  spdlog::set_default_logger(std::move(logger));
-  spdlog::set_level(spdlog::level::from_str(level));
-}
-
-/// How many clients the node takes: as many as its descriptors are enough for.
-std::size_t clients_allowed() {
-  const auto descriptors = raise_descriptor_limit();
-  const auto clients = clients_for(descriptors);
-  if (clients < limits::connections_max)
-    spdlog::warn(
-        "this process may have {} files open, which is enough for {} clients; {} would be enough "
-        "for all {} (LimitNOFILE, ulimit -n)",
-        descriptors, clients, descriptors_for_all_clients(), limits::connections_max);
-  return clients;
-}
-
 start_result<net::address> to_address(const endpoint& e) {
   auto parsed = net::address::parse(to_string(e));
   if (parsed) return *parsed;
@@ -149,6 +129,7 @@ class node {
   start_result<void> join_if_needed();
   start_result<void> start_vms();
   start_result<void> start_metrics();
+  start_result<void> listen_for_http();
   void spawn();
   void await_former_members() const;
   void start_timers();
@@ -175,6 +156,7 @@ class node {
   actors::links links_;
   routing::buffer_pool pool_;
   std::unique_ptr<routing::inbound_budget> inbound_;
+  http_ptr http_;  // null: there is none
   std::unique_ptr<net::loop> loop_;
   std::unique_ptr<net::loop> wal_loop_;  // its thread may block in the disk
   /// When a part last came round; 0: not started.
@@ -327,7 +309,9 @@ start_result<void> node::start_vms() {
   options.open_files = descriptors_;
   options.guest_kernel = config_.guest_kernel;
   options.guest_initrd = config_.guest_initrd;
-  network_ = open_network(config_, advertise_, {bound_.port(), config_.metrics.port}, space_);
+  const auto http_port = http_ ? http_->address().port() : std::uint16_t{0};
+  network_ =
+      open_network(config_, advertise_, {bound_.port(), config_.metrics.port, http_port}, space_);
   facts_.recorder = options.recorder = &recorder_;
   recorder_.start();
   options.link_mtu = network_.link_mtu;
@@ -414,6 +398,15 @@ start_result<void> node::start_metrics() {
   if (!started)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
   exposer_ = std::move(*started);
+  return {};
+}
+
+start_result<void> node::listen_for_http() {
+  auto opened = open_http(
+      config_, tls_, [this] { return flags_->leader(); }, *loop_, *io_);
+  if (!opened) return tl::unexpected(opened.error());
+  http_ = std::move(*opened);
+  for (auto& b : bind_http(registry_, http_.get())) bindings_.push_back(std::move(b));
   return {};
 }
 
@@ -517,6 +510,7 @@ void node::announce() {
                {"pid", getpid()},
                {"bind", bound_.to_string()},
                {"metrics", exposer_->address()},
+               {"http", url_of(http_.get(), config_)},
                {"last_index", disk_.last_index.value()},
                {"term", std::max(disk_.raft.hard.term, disk_.last_term).value()},
                {"wal_truncated_bytes", disk_.truncated_bytes},
@@ -565,6 +559,7 @@ void node::stop() {
     return (flags_->is_leader() && flags_->cluster_size() > 1) || unanswered.get() > 0;
   };
   for (int i = 0; i < 100 && has_duties(); ++i) std::this_thread::sleep_for(10ms);
+  if (http_) http_->stop();
   supervisor_->stop();
   resting_->stop();
   images_->stop();
@@ -613,7 +608,7 @@ int node::run() {
   auto qemu = std::async(std::launch::async, [] { (void)vm::detect_qemu(); });
   // Joined last: whoever becomes a member is one for the others, also where its own start fails.
   for (auto step : {&node::load_certificates, &node::open, &node::open_lease, &node::start_metrics,
-                    &node::start_vms, &node::join_if_needed}) {
+                    &node::listen_for_http, &node::start_vms, &node::join_if_needed}) {
     if (auto done = (this->*step)(); !done) {
       qemu.wait();
       spdlog::error("{}", done.error().message);
@@ -637,6 +632,7 @@ int node::run() {
   start_pulses();
   loop_thread_ = run_loop(*loop_, "blixard-io");
   wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
+  if (http_) http_->start();
   search_ =
       std::make_unique<member_search>(facts_, config_.join, asks_as{disk_.cluster, tls_},
                                       [this](node_id id, const net::address& where) {
@@ -654,16 +650,6 @@ int node::run() {
   tell_service_manager("STOPPING=1");
   stop();
   return code;
-}
-
-// What is large and brief (a snapshot while it is packed) goes back to the kernel when it is let
-// go. By itself malloc raises this threshold to the size of whatever was freed, and then keeps as
-// much in the heap of every thread that ever held a snapshot. The other two keep their usual
-// hysteresis.
-void return_large_memory() {
-  (void)mallopt(M_MMAP_THRESHOLD, 512 * 1024);
-  (void)mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
-  (void)mallopt(M_TOP_PAD, 256 * 1024);
 }
 
 }  // namespace

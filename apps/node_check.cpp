@@ -10,6 +10,7 @@
 #include <set>
 #include <sstream>
 
+#include "apps/node_http.hpp"
 #include "apps/node_tls.hpp"
 #include "runtime/base/published.hpp"
 #include "runtime/base/system.hpp"
@@ -124,7 +125,15 @@ start_result<void> check_ports(const node_config& config) {
   if (overlap(*bind, *metrics))
     return refused(exit_code::bind, "metrics: " + metrics->to_string() +
                                         " is also used by bind. Each needs its own port");
-  return check_port(*metrics, node);
+  if (auto ok = check_port(*metrics, node); !ok) return ok;
+  if (auto ok = check_http(config); !ok || !config.http.is_chosen || !config.http.address)
+    return ok;
+  const auto http = net::address::parse(to_string(*config.http.address)).value();
+  if (overlap(http, *bind) || overlap(http, *metrics))
+    return refused(
+        exit_code::bind,
+        "http: " + http.to_string() + " is also used by bind or metrics. Each needs its own port");
+  return check_port(http, node);
 }
 
 start_result<void> check_dialled(const node_config& config) {

@@ -6,6 +6,7 @@
 
 #include "apps/commands.hpp"
 #include "apps/version.hpp"
+#include "runtime/api/openapi.hpp"
 #include "runtime/base/settings.hpp"
 #include "runtime/base/settings_page.hpp"
 #include "runtime/repl/commands.hpp"
@@ -128,9 +129,10 @@ int run_texts(const strings& args) {
   if (name == "blixard-node.8") text = node_page();
   if (name == "node.toml") text = example();
   if (name == "settings") text = settings_page();
+  if (name == "openapi") text = api::openapi_text(version) + "\n";
   if (text.empty())
     return complain(ctl_exit::usage,
-                    "usage: blixard texts blixard.1|blixard-node.8|node.toml|settings");
+                    "usage: blixard texts blixard.1|blixard-node.8|node.toml|settings|openapi");
   std::fputs(text.c_str(), stdout);
   return 0;
 }

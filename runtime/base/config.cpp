@@ -324,6 +324,9 @@ tl::expected<node_request, config_error> parse_node_config(std::span<const std::
       out.config.data_dir.empty() && at != sources.variables.end())
     out.config.data_dir = at->second;
   take_own_tls(sources, out.config);
+  // Who lets the kernel choose the port of metrics has several nodes on this host.
+  if (auto& http = out.config.http; !http.is_chosen && http.address && out.config.metrics.port == 0)
+    http.address->port = 0;
   if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
   // Prometheus usually asks from another host, so this is for the operator to decide.
   if (!is_loopback(out.config.metrics))

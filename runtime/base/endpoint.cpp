@@ -1,5 +1,7 @@
 #include "runtime/base/endpoint.hpp"
 
+#include <arpa/inet.h>
+
 #include "runtime/base/bare.hpp"
 #include "runtime/base/units.hpp"
 
@@ -87,6 +89,16 @@ tl::expected<std::vector<endpoint>, error> parse_endpoints(std::string_view text
 std::string to_string(const endpoint& e) {
   const bool v6 = e.host.find(':') != std::string::npos;
   return (v6 ? "[" + e.host + "]" : e.host) + ":" + std::to_string(e.port);
+}
+
+bool is_host_name(std::string_view text) {
+  const bool has_colon = text.find(':') != std::string_view::npos;
+  if (has_colon || text.find_first_not_of("0123456789.") == std::string_view::npos) {
+    in6_addr bytes{};
+    return ::inet_pton(has_colon ? AF_INET6 : AF_INET, std::string(text).c_str(), &bytes) == 1;
+  }
+  constexpr std::size_t name_max_bytes = 253;
+  return all_of(text, is_host_character) && text.size() <= name_max_bytes;
 }
 
 bool is_loopback(const endpoint& e) noexcept {

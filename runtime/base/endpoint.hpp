@@ -29,6 +29,8 @@ struct endpoint {
 [[nodiscard]] tl::expected<std::vector<endpoint>, error> parse_endpoints(std::string_view text);
 /// "host:port", with brackets where the host has colons. Reads back.
 [[nodiscard]] std::string to_string(const endpoint& e);
+/// Whether a certificate can name a host so: an IP address, or a name of the DNS.
+[[nodiscard]] bool is_host_name(std::string_view text);
 /// True for 127.0.0.0/8, ::1 and "localhost"; any other name counts as not loopback.
 [[nodiscard]] bool is_loopback(const endpoint& e) noexcept;
 

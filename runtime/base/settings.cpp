@@ -92,6 +92,22 @@ applied set_advertise(node_config& c, const std::string& v) {
   return {};
 }
 
+applied set_http(node_config& c, const std::string& v) {
+  c.http.is_chosen = true;
+  c.http.address.reset();
+  if (in_small_letters(v) == "off") return {};
+  return store(c.http.address, parse_endpoint(v));
+}
+
+applied add_http_name(node_config& c, const std::string& v) {
+  const auto name = in_small_letters(v);
+  if (!is_host_name(name))
+    return refuse("\"" + v + "\" is not the name or the address of a host",
+                  "such as cloud.example.org or 192.168.1.10");
+  c.http.names.push_back(name);
+  return {};
+}
+
 applied set_name(node_config& c, const std::string& v) {
   if (!is_dns_label(v)) return refuse("\"" + v + "\" is not a name", std::string(dns_label_hint));
   c.name = v;
@@ -171,6 +187,8 @@ constexpr std::array settings{
             [](cfg& c, str v) {
               return store_choice(c.vm_metrics, v, {"auto", "on", "off"});
             }},
+    setting{"http", "HOST:PORT", single,
+            "address of the API and the web page, or off [127.0.0.1:7080]", set_http},
     setting{"name", "NAME", single, "name of this node, for people [node-ID]", set_name},
     setting{"vcpus", "N", single, "processors to offer to VMs [four times the host's]",
             [](cfg& c, str v) { return store(c.vcpus, parse_unsigned(v, 1'000'000)); }},
@@ -206,6 +224,12 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store_text(c.tls.cert, v); }},
     setting{"tls-key", "FILE", single, "TLS: private key of this node",
             [](cfg& c, str v) { return store_text(c.tls.key, v); }},
+    setting{"http-name", "NAME", list, "TLS: one more name of this host, for the API's certificate",
+            add_http_name},
+    setting{"http-cert", "FILE", single, "TLS: your own certificate for the API and the web page",
+            [](cfg& c, str v) { return store_text(c.http.cert, v); }},
+    setting{"http-key", "FILE", single, "TLS: private key of that certificate",
+            [](cfg& c, str v) { return store_text(c.http.key, v); }},
     setting{"log-level", "LEVEL", single,
             "what to log: trace, debug, info, warn, error, critical, off [info]", set_log_level},
     setting{"dial", "ID=HOST:PORT", table,
@@ -256,6 +280,8 @@ constexpr std::array settings{
     setting{"memory-cap", "SIZE", single,
             "memory for clients, half for requests, half for answers [512M]",
             [](cfg& c, str v) { return store(c.memory_cap_bytes, parse_size(v)); }},
+    setting{"page-dir", "DIR", single, "serve the web page from this folder, to work on it",
+            [](cfg& c, str v) { return store_text(c.http.page_dir, v); }},
     setting{"seed", "N", single, "seed for random choices, for tests [from the kernel]",
             [](cfg& c, str v) { return store(c.seed, parse_unsigned(v)); }},
 };
@@ -294,6 +320,22 @@ tl::expected<void, config_error> check_network(const node_config& c) {
         exit_code::configuration,
         "bind: " + to_string(c.bind) + " is not an address that others can connect to",
         "set advertise to the address at which they reach this node, such as 192.168.1.10:7001");
+  return {};
+}
+
+tl::expected<void, config_error> check_http(const node_config& c) {
+  if (c.http.cert.empty() != c.http.key.empty())
+    return stop(exit_code::configuration, "http-cert and http-key are needed together");
+  if (c.tls.configured()) return {};
+  constexpr const char* get_tls =
+      "without TLS a cluster cannot know who asks: `blixard init` sets up one with TLS";
+  if (c.http.address && !is_loopback(*c.http.address))
+    return stop(
+        exit_code::configuration,
+        "http: " + to_string(*c.http.address) + " is not a loopback address and there is no TLS",
+        get_tls);
+  if (!c.http.cert.empty())
+    return stop(exit_code::configuration, "http-cert is for a cluster with TLS", get_tls);
   return {};
 }
 
@@ -380,6 +422,7 @@ std::string key_of(const setting& s) {
 tl::expected<void, config_error> check_config(const node_config& c) {
   return check_membership(c)
       .and_then([&] { return check_network(c); })
+      .and_then([&] { return check_http(c); })
       .and_then([&] { return check_timing(c); })
       .and_then([&] { return check_sizes(c); });
 }

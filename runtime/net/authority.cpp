@@ -211,6 +211,24 @@ tl::expected<std::string, error> authority::certify(node_id node,
   return signed_by(*this, as_node(node, its.get()));
 }
 
+tl::expected<std::string, error> authority::certify_host(const std::vector<std::string>& names,
+                                                         std::string_view public_key) const {
+  const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
+  if (!its) return unusable("a host needs a public key");
+  std::string all;
+  for (const auto& name : names) {
+    const bool is_address = name.find(':') != std::string::npos ||
+                            name.find_first_not_of("0123456789.") == std::string::npos;
+    all += (all.empty() ? "" : ",") + std::string(is_address ? "IP:" : "DNS:") + name;
+  }
+  return signed_by(*this, {"blixard host",
+                           its.get(),
+                           {{NID_basic_constraints, "critical,CA:FALSE"},
+                            {NID_key_usage, "critical,digitalSignature"},
+                            {NID_ext_key_usage, "serverAuth"},
+                            {NID_subject_alt_name, all}}});
+}
+
 bool authority::has_certified(std::string_view text, node_id node,
                               std::string_view public_key) const {
   const auto all = all_in(text);

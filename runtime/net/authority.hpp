@@ -43,7 +43,11 @@ struct authority {
   /// The certificate of that node, with the chain behind it. `public_key`: DER, from anybody.
   [[nodiscard]] tl::expected<std::string, error> certify(node_id node,
                                                          std::string_view public_key) const;
-  /// Whether that is such a text.
+  /// One for HTTPS, with the chain behind it. It names the host by these names and addresses, and
+  /// is nobody's among nodes and clients.
+  [[nodiscard]] tl::expected<std::string, error> certify_host(const std::vector<std::string>& names,
+                                                              std::string_view public_key) const;
+  /// Whether that is the text of certify().
   [[nodiscard]] bool has_certified(std::string_view text, node_id node,
                                    std::string_view public_key) const;
 };

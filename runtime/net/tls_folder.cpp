@@ -4,6 +4,7 @@
 
 #include <filesystem>
 
+#include "runtime/base/hex.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/net/word.hpp"
 
@@ -110,6 +111,25 @@ tls_folder::done tls_folder::enter(std::string_view key, const std::string& cert
 tls_folder::done tls_folder::trust_newest() const {
   const auto all = certificates_in(trusted());
   return all.empty() ? done{} : put("newest-ca.pem", all.front());
+}
+
+// Kept, because a browser remembers the very certificate that somebody has accepted.
+tl::expected<std::string, error> tls_folder::host_certificate(
+    const std::vector<std::string>& names) const {
+  const auto by = signer();
+  const auto key = public_key();
+  if (!by || !key) return tl::unexpected(by ? key.error() : by.error());
+  auto heading = "key " + hex_of(hash_of_key(*key)) + " for";
+  for (const auto& name : names) heading += " " + name;
+  heading += "\n";
+  if (auto kept = text_of("host.pem");
+      kept.starts_with(heading) && kept.ends_with(by->chain) &&
+      certificates_in(kept).size() == certificates_in(by->chain).size() + 1)
+    return kept;
+  return by->certify_host(names, *key).map([&](const std::string& made) {
+    (void)put("host.pem", heading + made);  // on a full disk it is signed again, and works as well
+    return heading + made;
+  });
 }
 
 std::string tls_folder::invitation() const {

@@ -5,6 +5,7 @@
 //   authority.pem   the newest authority, key and chain: a copy of the state's. A witness has none
 //   ca.pem          that chain: whom this node trusts. Members that were off have older ones
 //   node.pem        this node's certificate, and the chain
+//   host.pem        for the same key, with the names of this host: what the API shows
 //   newest-ca.pem   the newest authority alone: whom commands on this host trust
 //   invitation      of `blixard init`: the secret of the first word, until the cluster knows it
 //
@@ -15,6 +16,7 @@
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
+#include <vector>
 
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
@@ -53,6 +55,10 @@ class tls_folder {
   [[nodiscard]] done enter(std::string_view key, const std::string& certificate) const;
   /// Writes newest-ca.pem. Until the node shows its new certificate, commands need the former one.
   [[nodiscard]] done trust_newest() const;
+
+  /// The text of host.pem, which is signed anew where it has other names or a former authority.
+  [[nodiscard]] tl::expected<std::string, error> host_certificate(
+      const std::vector<std::string>& names) const;
 
   /// The secret of the first word; empty: there is none.
   [[nodiscard]] std::string invitation() const;

@@ -127,7 +127,7 @@ checked add_keys(const invocation& i, pb::FirstBoot& to) {
   for (const auto& value : i.values("--ssh-key")) {
     // The key itself is what people paste where a file is asked for.
     const bool is_key = value.find(' ') != std::string::npos && has_whole_key(value);
-    const auto text = is_key ? value : text_of_file("--ssh-key", value);
+    const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
     if (!text) return tl::unexpected(text.error());
     auto keys = public_keys(*text);
     if (!keys) {
@@ -182,7 +182,7 @@ checked add_user_data(const invocation& i, pb::FirstBoot& to) {
   if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
     return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
                   "write users: into the user data, or leave it out");
-  const auto text = text_of_file("--user-data", *name);
+  const auto text = text_of_file(i, "--user-data", *name);
   if (!text) return tl::unexpected(text.error());
   if (auto ok = check_user_data(*text); !ok) {
     ok.error().message = *name + " " + ok.error().message;
@@ -197,9 +197,11 @@ checked add_user_data(const invocation& i, pb::FirstBoot& to) {
 
 }  // namespace
 
-tl::expected<std::string, error> text_of_file(std::string_view flag, const std::string& name) {
+tl::expected<std::string, error> text_of_file(const invocation& i, std::string_view flag,
+                                              const std::string& name) {
   const auto path = expand_home(name, home_directory());
-  const auto bytes = read_named_file(path);
+  const auto carried = i.texts.find(name);
+  const auto bytes = carried != i.texts.end() ? carried->second : read_named_file(path);
   if (!bytes)
     return build::at_flag(flag,
                           make_error(errc::invalid_argument, path + ": " + bytes.error().message));

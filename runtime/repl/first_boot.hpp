@@ -18,7 +18,9 @@ namespace blixard::repl {
 [[nodiscard]] build::checked fill_first_boot(const invocation& i, pb::VmSpec& spec);
 
 /// The text of a file on this side, as plain_text(). Errors name the flag that names the file.
-[[nodiscard]] tl::expected<std::string, error> text_of_file(std::string_view flag,
+/// One that the invocation carries is not opened.
+[[nodiscard]] tl::expected<std::string, error> text_of_file(const invocation& i,
+                                                            std::string_view flag,
                                                             const std::string& name);
 
 /// Text of a file in UTF-8: without a byte-order mark, with line ends of this system. UTF-16 is

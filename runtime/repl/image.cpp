@@ -58,7 +58,7 @@ tl::expected<std::string, error> sum_of(const invocation& i, std::string_view fr
     if (!given) continue;
     if (!out.empty()) return refuse("give only one of --sha256, --sha512 or --sums");
     const bool is_file = flag == "--sums";
-    const auto text = is_file ? text_of_file(flag, *given) : *given;
+    const auto text = is_file ? text_of_file(i, flag, *given) : *given;
     if (!text) return tl::unexpected(text.error());
     const auto name = from.substr(from.rfind('/') + 1);
     auto sum = sum_in(*text, name.substr(0, name.find('?')));

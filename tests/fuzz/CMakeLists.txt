@@ -69,7 +69,9 @@ blixard_fuzz(config DECODER runtime/base/config.cpp runtime/base/flags.cpp
   ALONE runtime/base/settings.cpp LINK blixard_base tomlplusplus RUNS 1000)
 blixard_fuzz(units DECODER runtime/base/endpoint.cpp runtime/base/fault.cpp runtime/base/units.cpp
   LINK blixard_base RUNS 20000)
-blixard_fuzz(http DECODER metrics/http.cpp LINK blixard_metrics RUNS 20000)
+blixard_fuzz(http DECODER messages/http.cpp LINK blixard_messages RUNS 20000)
+blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/api/websocket.cpp
+  LINK blixard_api nlohmann_json::nlohmann_json RUNS 3000)
 blixard_fuzz(qmp DECODER runtime/guard/qmp.cpp LINK blixard_guard RUNS 3000)
 blixard_fuzz(dhcp DECODER runtime/network/dhcp.cpp LINK blixard_network RUNS 20000)
 blixard_fuzz(dhcp6 DECODER runtime/network/dhcp6.cpp LINK blixard_network RUNS 20000)

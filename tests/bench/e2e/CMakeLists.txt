@@ -39,6 +39,9 @@ add_test(NAME bench_large_snapshot_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/large_snapshot.py --bin $<TARGET_FILE:blixard> --smoke)
 add_test(NAME bench_beside_lists_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/beside_lists.py --bin $<TARGET_FILE:blixard> --smoke)
+add_test(NAME bench_http_api_smoke COMMAND ${Python3_EXECUTABLE}
+  ${CMAKE_CURRENT_SOURCE_DIR}/http_api.py --bin $<TARGET_FILE:blixard> --smoke)
+set_tests_properties(bench_http_api_smoke PROPERTIES LABELS bench TIMEOUT 300)
 add_test(NAME bench_images_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/images.py --bin $<TARGET_FILE:blixard> --smoke)
 # Runs in a guest that has no libraries.

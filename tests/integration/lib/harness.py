@@ -139,6 +139,7 @@ class Node:
         self.data = pathlib.Path(folder) / f"node{number}"
         self.log_path = pathlib.Path(folder) / f"node{number}.log"
         self.address, self.metrics = "127.0.0.1:0", "127.0.0.1:0"
+        self.http, self.url = "127.0.0.1:0", None  # where its API is to listen, and where it does
         self.process, self.events, self.ready = None, None, None
         self.client_env = {}  # of the commands that ask it
         self.program = BIN
@@ -172,7 +173,7 @@ class Node:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=log,
-            env=environment(**self.env),
+            env=environment(**{"BLIXARD_HTTP": self.http, **self.env}),  # released programs refuse the flag
         )
         log.close()
         self.events = queue.Queue()
@@ -184,6 +185,7 @@ class Node:
             raise Exited(self.number, self.process.wait(PATIENCE), event)
         self.ready = event
         self.address, self.metrics = event["bind"], event["metrics"]
+        self.url = event.get("http")
         return self
 
     @staticmethod

@@ -492,6 +492,24 @@ TEST(config, metrics_that_others_can_reach_are_allowed_and_warned_of) {
   }
 }
 
+TEST(config, the_api_is_on_loopback_without_tls_and_makes_way_for_other_nodes_of_the_host) {
+  const auto http_with = [](const strings& flags) -> std::string {
+    const auto r = parse_node_config(with_required(flags), sources({}));
+    if (!r) return "refused";
+    const auto& http = r->config.http;
+    return (http.address ? to_string(*http.address) : "off") + (http.is_chosen ? ", chosen" : "");
+  };
+  EXPECT_EQ(http_with({}), "127.0.0.1:7080");
+  EXPECT_EQ(http_with({"--metrics", "127.0.0.1:0"}), "127.0.0.1:0");
+  EXPECT_EQ(http_with({"--metrics", "127.0.0.1:0", "--http", "[::1]:80"}), "[::1]:80, chosen");
+  EXPECT_EQ(http_with({"--http", "Off"}), "off, chosen");
+  EXPECT_EQ(http_with({"--http", "0.0.0.0:80", "--tls-ca=a", "--tls-cert=c", "--tls-key=k"}),
+            "0.0.0.0:80, chosen");
+  for (const auto* wrong : {"--http=0.0.0.0:80", "--http=80", "--http-key=k", "--http-name=a,URI:b",
+                            "--http-name=1.2.3"})
+    EXPECT_EQ(http_with({wrong}), "refused") << wrong;
+}
+
 TEST(config, every_setting_stands_in_the_help_and_has_its_three_names) {
   const auto text = node_usage();
   for (const auto& s : setting_table()) {

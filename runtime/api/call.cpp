@@ -1,0 +1,217 @@
+#include "runtime/api/call.hpp"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "messages/cluster.pb.h"
+#include "runtime/api/answers.hpp"
+#include "runtime/api/kept_answers.hpp"
+#include "runtime/base/units.hpp"
+#include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/procedure.hpp"
+
+namespace blixard::api {
+namespace {
+
+using repl::command_result;
+using repl::result_of;
+using repl::task;
+
+constexpr std::uint32_t usual_timeout_ms = 10'000;
+constexpr std::uint64_t usual_wait_ms = 60'000;
+
+bool is_for_the_log(const repl::request& r) {
+  return r.kind == frame_kind::command || r.kind == frame_kind::planned;
+}
+
+repl::request trial_of(const repl::request& command) {
+  pb::Query q;
+  q.set_trial(std::string(command.body.text()));
+  return repl::build::make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
+}
+
+class call final : public exchange {
+ public:
+  call(call_plan plan, repl::port& node, client_end& client)
+      : plan_(std::move(plan)), node_(node), client_(client) {}
+
+  ~call() override {
+    cancel_all();
+    if (has_ended_) return;
+    if (work_ && !plan_.wanted.dry_run)
+      for (const auto& r : work_->last_words()) node_.cancel(node_.submit(r, {}));
+    const auto lost = result_of(make_error(errc::connection_lost,
+                                           "the client went away before this request had ended",
+                                           "it may have been carried out in part"));
+    auto answer = failure(lost.failure);
+    if (plan_.on_end) plan_.on_end(lost, answer);
+  }
+
+  void turn() override {
+    if (!std::exchange(has_begun_, true)) return begin();
+    if (!timer_ms_ || client_.now().mono_ms < *timer_ms_) return;
+    timer_ms_.reset();
+    take(work_->on_timer(client_.now()));
+  }
+
+ private:
+  [[nodiscard]] repl::invocation& command() { return plan_.wanted.command; }
+
+  void begin() {
+    const auto own_ms = parse_duration_ms(command().value("--timeout").value_or(""));
+    wait_until_ms_ = client_.now().mono_ms + own_ms.value_or(usual_wait_ms);
+    number_nodes(
+        command(), [this](const repl::request& r, repl::reply_fn done) { ask(r, std::move(done)); },
+        [this](const tl::expected<void, error>& ok) {
+          if (!ok) return end(result_of(ok.error()));
+          // Who drains a node on the command line waits until it is empty.
+          const bool stays = command().spec->group == "node" && waits();
+          run(task(command(), plan_.op, usual_timeout_ms,
+                   stays ? repl::asker::person : repl::asker::program));
+        });
+  }
+
+  [[nodiscard]] bool waits() const { return !plan_.wanted.wait.empty() && !plan_.wanted.dry_run; }
+
+  void run(task work) {
+    if (work.endless())
+      return end(result_of(make_error(errc::unsupported, "this command gives more than one answer",
+                                      "ask for one at a time")));
+    work_.emplace(std::move(work));
+    sent_ = 0;
+    take(work_->start(client_.now()));
+  }
+
+  void take(task::step s) {
+    if (s.wait_ms != 0 || s.what == task::step::kind::wait) {
+      timer_ms_ = client_.now().mono_ms + s.wait_ms;
+      client_.wake_at(*timer_ms_);
+    }
+    for (const auto& r : s.send) send(r);
+    if (s.what == task::step::kind::ask) take(work_->on_choice(true, client_.now()));
+    if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
+  }
+
+  void send(const repl::request& r) {
+    const bool is_trial = plan_.wanted.dry_run && is_for_the_log(r);
+    ask(is_trial ? trial_of(r) : r, [this, is_trial, which = sent_++](const repl::reply& answer) {
+      // What a command does after its entry would look at a state in which nothing has changed.
+      if (is_trial && command().spec->act != repl::action::several)
+        if (auto tried = result_of(answer); tried.ok()) return end(tried);
+      take(work_->on_reply(answer, client_.now(), which));
+    });
+  }
+
+  void ask(const repl::request& r, repl::reply_fn done) {
+    const auto number = ++asked_;
+    open_[number] = node_.submit(r, [this, number, then = std::move(done)](const repl::reply& a) {
+      open_.erase(number);
+      then(a);
+    });
+  }
+
+  void cancel_all() {
+    for (const auto& [number, id] : std::exchange(open_, {})) node_.cancel(id);
+    timer_ms_.reset();
+  }
+
+  // ---------------------------------------------------------------- wait
+
+  void task_ended(command_result r) {
+    cancel_all();
+    if (done_) {
+      take_phase(std::move(r));
+    } else if (r.ok() && waits() && command().spec->group == "vm") {
+      vms_ = r.each ? *r.each : std::vector{r};
+      if (!r.each) vms_.front().about = command().arg(0);
+      done_ = std::move(r);
+    } else {
+      return end(r);
+    }
+    if (next_vm_ < vms_.size()) return wait_for(vms_[next_vm_].about);
+    if (!done_->each) return end(vms_.front());
+    const auto failed = std::ranges::find_if_not(vms_, &command_result::ok);
+    if (failed != vms_.end()) done_->failure = failed->failure;
+    done_->each = std::make_shared<const std::vector<command_result>>(std::move(vms_));
+    end(*done_);
+  }
+
+  /// One after the other: they get there side by side all the same.
+  void wait_for(const std::string& vm) {
+    const auto now_ms = client_.now().mono_ms;
+    constexpr std::uint64_t one_look_ms = 100;
+    const auto left_ms = std::max(wait_until_ms_, now_ms + one_look_ms) - now_ms;
+    const auto wait = repl::parse_command(std::vector<std::string>{
+        "wait", "vm", "--for", plan_.wanted.wait, "--tenant", repl::build::tenant_of(command()),
+        "--timeout", std::to_string(left_ms) + "ms", "--", vm});
+    if (!wait) return end(result_of(wait.error()));
+    run(task(*wait, {}, usual_timeout_ms, repl::asker::program));
+  }
+
+  void take_phase(command_result r) {
+    auto& vm = vms_[next_vm_++];
+    vm.failure = std::move(r.failure);
+    if (!vm.ok()) vm.failure.message = "the command was carried out, but " + vm.failure.message;
+    if (r.answer && r.answer->has_vm()) vm.answer = std::move(r.answer);
+  }
+
+  // ---------------------------------------------------------------- the answer
+
+  void end(const command_result& r) {
+    cancel_all();
+    has_ended_ = true;
+    auto answer = answer_for(r);
+    if (plan_.on_end) plan_.on_end(r, answer);
+    client_.answer(answer);
+  }
+
+  /// Where a session refuses, it names a client that the caller has never heard of.
+  [[nodiscard]] http_answer answer_for(const command_result& r) const {
+    const auto& session = plan_.op.client;
+    if (session.empty() || r.failure.message.find(session) == std::string::npos)
+      return answer_to(*plan_.by, plan_.wanted, r);
+    if (r.failure.code == errc::conflict) return key_of_another_request();
+    return failure(make_error(r.failure.code,
+                              "this Idempotency-Key is too old: its answer is forgotten",
+                              "nothing was done now; a new request needs a new key"));
+  }
+
+  call_plan plan_;
+  repl::port& node_;
+  client_end& client_;
+  bool has_begun_ = false;
+  bool has_ended_ = false;
+  std::optional<task> work_;
+  std::size_t sent_ = 0;  // by work_
+  std::optional<std::uint64_t> timer_ms_;
+  std::uint64_t asked_ = 0;
+  std::map<std::uint64_t, repl::call_id> open_;
+  std::optional<command_result> done_;  // of the command, while its VMs are waited for
+  std::vector<command_result> vms_;
+  std::size_t next_vm_ = 0;
+  std::uint64_t wait_until_ms_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<exchange> make_call(call_plan plan, repl::port& node, client_end& client) {
+  return std::make_unique<call>(std::move(plan), node, client);
+}
+
+void number_nodes(repl::invocation& command, const ask_fn& ask,
+                  const std::function<void(tl::expected<void, error>)>& done,
+                  repl::names_from whom) {
+  if (!repl::names_a_node(command)) return done({});
+  ask(repl::ask_for_names(usual_timeout_ms, whom),
+      [&command, ask, done, whom](const repl::reply& r) {
+        const auto known = result_of(r);
+        if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
+          return number_nodes(command, ask, done, repl::names_from::leader);
+        if (!known.ok()) return done(tl::unexpected(known.failure));
+        done(repl::put_numbers(repl::node_names(known), command));
+      });
+}
+
+}  // namespace blixard::api

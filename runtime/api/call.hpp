@@ -1,0 +1,38 @@
+// One command for one request: the same repl::task that `ctl` runs, with what the API adds to it.
+//
+//   names of nodes ─► the command ─► `wait vm` for each VM ─► the answer
+//                          └─ dry_run: what would go into the log goes to the leader as a question
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "runtime/api/exchange.hpp"
+#include "runtime/api/routes.hpp"
+#include "runtime/repl/node_names.hpp"
+#include "runtime/repl/port.hpp"
+
+namespace blixard::api {
+
+struct call_plan {
+  const route* by = nullptr;
+  order wanted;
+  repl::operation_id op;  // made of an idempotency key
+  /// Sees the answer first, and may change it; may be empty. Called exactly once: also if the
+  /// client goes away, with an answer that says that the outcome is unknown.
+  std::function<void(const repl::command_result&, http_answer&)> on_end;
+};
+
+/// `node` and `client` outlive it.
+[[nodiscard]] std::unique_ptr<exchange> make_call(call_plan plan, repl::port& node,
+                                                  client_end& client);
+
+/// Puts numbers in the place of the names of nodes in `command`, and then calls `done`: at once
+/// where it has none. `ask` sends a request.
+using ask_fn = std::function<void(const repl::request&, repl::reply_fn)>;
+void number_nodes(repl::invocation& command, const ask_fn& ask,
+                  const std::function<void(tl::expected<void, error>)>& done,
+                  repl::names_from whom = repl::names_from::this_node);
+
+}  // namespace blixard::api

@@ -1,0 +1,83 @@
+#include "runtime/api/caller.hpp"
+
+#include <utility>
+
+#include "runtime/net/address.hpp"
+
+namespace blixard::api {
+namespace {
+
+// With this prefix a browser takes it only from this very host, and only with TLS.
+constexpr std::string_view cookie_begins = "__Host-blixard=";
+constexpr int cookie_lasts_s = 7 * 24 * 3600;
+
+std::string set_cookie(const std::string& value, int lasts_s) {
+  return "Set-Cookie: " + std::string(cookie_begins) + value +
+         "; Path=/; Max-Age=" + std::to_string(lasts_s) + "; HttpOnly; Secure; SameSite=Strict\r\n";
+}
+
+tl::unexpected<error> nobody(std::string why) {
+  return tl::unexpected(
+      make_error(errc::unauthenticated, std::move(why),
+                 "send `Authorization: Bearer WORD`; `token create NAME` makes a word"));
+}
+
+std::optional<std::string_view> cookie_in(const http_request& request) {
+  for (const auto one : http_list(request.header("cookie").value_or(""), ';'))
+    if (one.starts_with(cookie_begins)) return one.substr(cookie_begins.size());
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<error> why_not_this_host(const http_request& request) {
+  const auto host = request.header("host");
+  if (!host) return std::nullopt;  // no browser
+  const auto name = host->substr(0, host->ends_with(']') ? host->size() : host->rfind(':'));
+  const auto where = net::address::parse(std::string(name) + ":0");
+  if (where && net::is_loopback(*where)) return std::nullopt;
+  return make_error(errc::invalid_argument, "without TLS, Host must be a loopback address",
+                    "ask for 127.0.0.1 or localhost");
+}
+
+std::optional<error> why_foreign(const http_request& request, bool has_tls) {
+  const auto site = request.header("sec-fetch-site").value_or("none");
+  const auto origin = request.header("origin");
+  const auto is_from = [&](const std::string& scheme) {
+    return equal_ignoring_case(*origin, scheme + std::string(request.header("host").value_or("")));
+  };
+  if ((site == "none" || site == "same-origin") &&
+      (!origin || is_from("https://") || (!has_tls && is_from("http://"))))
+    return std::nullopt;
+  return make_error(errc::permission_denied, "the request comes from a page of another origin",
+                    "a proxy must pass the header Host on");
+}
+
+tl::expected<net::word, error> word_in(std::string_view text) {
+  return net::word::parse(text).map_error([](error why) {
+    why.code = errc::unauthenticated;
+    return why;
+  });
+}
+
+tl::expected<net::proof, error> proof_in(const http_request& request, net::proof of_connection) {
+  auto text = cookie_in(request);
+  if (const auto header = request.header("authorization")) {
+    constexpr std::string_view scheme = "bearer ";
+    if (!equal_ignoring_case(header->substr(0, scheme.size()), scheme))
+      return nobody("Authorization has no Bearer token");
+    text = header->substr(scheme.size());
+  }
+  if (!text && of_connection.holder) return of_connection;
+  if (!text) return nobody("the request has no token, cookie or client certificate");
+  return word_in(*text).map([&](const net::word& token) {
+    of_connection.token = net::hash_of_secret(token.secret);
+    return of_connection;
+  });
+}
+
+std::string cookie_for(const net::word& token) { return set_cookie(token.text(), cookie_lasts_s); }
+
+std::string end_of_cookie() { return set_cookie("", 0); }
+
+}  // namespace blixard::api

@@ -1,0 +1,80 @@
+#include "runtime/api/certificate.hpp"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+
+#include <utility>
+
+namespace blixard::api {
+namespace {
+
+struct free_certificates {
+  void operator()(STACK_OF(X509) * all) const noexcept { sk_X509_pop_free(all, X509_free); }
+};
+using certificate_list = std::unique_ptr<STACK_OF(X509), free_certificates>;
+
+std::unique_ptr<BIO, decltype(&BIO_free)> reader_of(const std::string& text) {
+  return {BIO_new_mem_buf(text.c_str(), static_cast<int>(text.size())), BIO_free};
+}
+
+certificate_list certificates_in(const std::string& text) {
+  const auto from = reader_of(text);
+  certificate_list out{sk_X509_new_null()};
+  while (auto* one = PEM_read_bio_X509(from.get(), nullptr, nullptr, nullptr))
+    sk_X509_push(out.get(), one);
+  return out;
+}
+
+}  // namespace
+
+struct web_certificate::parsed {
+  std::unique_ptr<X509, decltype(&X509_free)> own{nullptr, X509_free};
+  std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key{nullptr, EVP_PKEY_free};
+  certificate_list above;
+  certificate_list of_clients;
+};
+
+web_certificate::web_certificate(read_fn read) : read_(std::move(read)) {}
+
+web_certificate::~web_certificate() = default;
+
+tl::expected<void, error> web_certificate::renew() {
+  auto texts = read_();
+  if (!texts) return tl::unexpected(std::move(texts.error()));
+  if (parsed_ && *texts == texts_) return {};
+  auto fresh = std::make_unique<parsed>();
+  fresh->of_clients = certificates_in(texts->of_clients);
+  fresh->above = certificates_in(texts->chain);
+  fresh->own.reset(sk_X509_shift(fresh->above.get()));
+  const auto no_pass_phrase = [](char*, int, int, void*) { return -1; };
+  fresh->key.reset(
+      PEM_read_bio_PrivateKey(reader_of(texts->key).get(), nullptr, no_pass_phrase, nullptr));
+  const bool fits =
+      fresh->own && fresh->key && X509_check_private_key(fresh->own.get(), fresh->key.get()) == 1;
+  ERR_clear_error();
+  if (!fits && !(texts->chain.empty() && texts->key.empty()))
+    return tl::unexpected(
+        make_error(errc::invalid_argument,
+                   !fresh->own   ? "http-cert holds no certificate"
+                   : !fresh->key ? "http-key holds no private key that can be read"
+                                 : "http-key is not the key of the certificate in http-cert",
+                   "both are PEM files, the key without a pass phrase"));
+  texts_ = std::move(*texts);
+  parsed_ = std::move(fresh);
+  return {};
+}
+
+void web_certificate::show_on(ssl_st* connection) const {
+  if (!parsed_) return;
+  if (parsed_->own) {
+    SSL_certs_clear(connection);
+    SSL_use_cert_and_key(connection, parsed_->own.get(), parsed_->key.get(), parsed_->above.get(),
+                         1);
+  }
+  for (int i = 0; i < sk_X509_num(parsed_->of_clients.get()); ++i)
+    SSL_add_client_CA(connection, sk_X509_value(parsed_->of_clients.get(), i));
+  ERR_clear_error();
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,339 @@
+#include "runtime/api/connection.hpp"
+
+#include <sys/epoll.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/api/answers.hpp"
+#include "runtime/api/websocket.hpp"
+#include "runtime/base/units.hpp"
+#include "runtime/base/unix_time.hpp"
+
+namespace blixard::api {
+namespace {
+
+constexpr std::uint64_t ns_per_ms = 1'000'000;
+constexpr std::uint64_t drain_ms = 2'000;
+/// No more is read while so much waits behind a request.
+constexpr std::size_t ahead_max_bytes = websocket::frame_max_bytes;
+
+error bad_request(std::string message, std::string hint = {}) {
+  return make_error(errc::invalid_argument, std::move(message), std::move(hint));
+}
+
+error too_busy(std::string message) {
+  auto out = make_error(errc::overloaded, std::move(message), "try again, or ask another node");
+  out.retry_after_ms = 1000;
+  return out;
+}
+
+/// An idle connection holds no buffers.
+void release_if_empty(std::string& bytes) {
+  if (bytes.empty()) std::string{}.swap(bytes);
+}
+
+}  // namespace
+
+connection::connection(common& with, std::uint64_t id, const net::address& remote,
+                       std::unique_ptr<net::byte_stream> stream,
+                       std::shared_ptr<const net::tls_outcome> tls)
+    : with_(with),
+      loop_(with.door.own),
+      id_(id),
+      remote_(remote),
+      stream_(std::move(stream)),
+      tls_(std::move(tls)),
+      since_ms_(loop_.now_ns() / ns_per_ms),
+      watched_(EPOLLIN) {
+  if (loop_.watch(stream_->fd(), watched_, *this) != 0) enter(phase::closed);
+}
+
+connection::~connection() {
+  let_go_of_request();
+  loop_.unwatch(stream_->fd());
+  with_.door.waiting_bytes -= out_.size();
+}
+
+repl::task_clock connection::now() const { return {loop_.now_ns() / ns_per_ms, unix_time_ms()}; }
+
+bool connection::is_exchanging() const noexcept {
+  return phase_ == phase::exchange || phase_ == phase::stream;
+}
+
+std::optional<std::uint64_t> connection::idle_since_ms() const {
+  return is_exchanging() ? std::nullopt : std::optional{since_ms_};
+}
+
+void connection::enter(phase next) {
+  if (phase_ == phase::closed) return;
+  phase_ = next;
+  since_ms_ = now().mono_ms;
+  wake();
+}
+
+void connection::wake() {
+  if (!std::exchange(is_awake_, true)) with_.wake(id_);
+}
+
+void connection::wake_at(std::uint64_t mono_ms) {
+  loop_.cancel(timer_);
+  const auto now_ms = now().mono_ms;
+  timer_ = loop_.after((std::max(mono_ms, now_ms) - now_ms) * ns_per_ms, [this] { wake(); });
+}
+
+bool connection::go_on() {
+  do flush();
+  while (advance());
+  is_awake_ = false;
+  if (phase_ == phase::closed) return false;
+  release_if_empty(in_);
+  watch();
+  return true;
+}
+
+/// One step. True: there may be another one.
+bool connection::advance() {
+  if (exchange_ && !is_exchanging()) let_go_of_request();
+  const auto before = phase_;
+  switch (phase_) {
+    case phase::head:
+      if (unsent() != 0) return false;
+      if (read_head()) return true;
+      if (input_ended_) enter(phase::closed);
+      break;
+    case phase::body:
+      if (read_body()) return true;
+      if (input_ended_) refuse(bad_request("the request ends before its body does"));
+      break;
+    case phase::exchange:
+    case phase::stream: {
+      if (input_ended_ && counts_as_stream_) {
+        enter(phase::closed);
+        break;
+      }
+      const auto waiting = unsent();
+      exchange_->turn();
+      if (unsent() != waiting) return true;
+      break;
+    }
+    case phase::closing:
+      if (unsent() != 0) return false;
+      held_ = stream_->finish_writing();
+      enter(phase::draining);
+      break;
+    case phase::draining:
+      in_.clear();
+      if (input_ended_) enter(phase::closed);
+      break;
+    case phase::closed:
+      break;
+  }
+  return phase_ != before;
+}
+
+// ---------------------------------------------------------------- the socket
+
+void connection::on_io(std::uint32_t events) noexcept {
+  if ((events & EPOLLIN) != 0)
+    read();
+  else if ((events & (EPOLLERR | EPOLLHUP)) != 0)
+    enter(phase::closed);
+  wake();
+}
+
+void connection::read() {
+  const iovec into{with_.scratch.data(), with_.scratch.size()};
+  const auto got = stream_->read({&into, 1});
+  if (held_ == 0 && out_.empty()) unsent_since_ms_ = now().mono_ms;
+  held_ = got.held;
+  if (got.status == net::io_status::ok) {
+    if (phase_ == phase::head && in_.empty() && !is_new_) since_ms_ = now().mono_ms;
+    in_.append(with_.scratch.data(), got.bytes);
+  } else if (got.status == net::io_status::end || got.status == net::io_status::cut) {
+    input_ended_ = true;
+    if (phase_ == phase::exchange) since_ms_ = now().mono_ms;
+  } else if (got.status != net::io_status::would_block) {
+    if (tls_ && tls_->problem && tls_->problem->what == net::tls_failure::plaintext) {
+      const auto text = encode_http_answer(
+          failure(bad_request("this address speaks HTTPS", "begin the URL with https://")), false,
+          false);
+      (void)::send(stream_->fd(), text.data(), text.size(), MSG_NOSIGNAL);
+    }
+    enter(phase::closed);
+  }
+}
+
+void connection::write(std::string_view bytes) {
+  if (unsent() == 0) unsent_since_ms_ = now().mono_ms;
+  out_.append(bytes);
+  with_.door.waiting_bytes += bytes.size();
+  wake();
+}
+
+void connection::flush() {
+  while (unsent() != 0 && phase_ != phase::closed) {
+    const iovec from{out_.data() + sent_, out_.size() - sent_};
+    const auto put = stream_->write({&from, from.iov_len == 0 ? 0U : 1U});
+    held_ = put.held;
+    sent_ += put.bytes;
+    if (put.status == net::io_status::would_block) break;
+    if (put.status != net::io_status::ok) enter(phase::closed);
+    if (held_ != 0) break;
+  }
+  if (sent_ != out_.size()) return;
+  with_.door.waiting_bytes -= out_.size();
+  out_.clear();
+  sent_ = 0;
+  release_if_empty(out_);
+}
+
+void connection::watch() {
+  const bool reads = !input_ended_ && in_.size() < ahead_max_bytes;
+  const std::uint32_t events = (reads ? EPOLLIN : 0U) | (unsent() != 0 ? EPOLLOUT : 0U);
+  if (std::exchange(watched_, events) != events) loop_.change(stream_->fd(), events);
+}
+
+void connection::tick() {
+  if (port_) port_->process();
+  const auto& most = with_.limits;
+  const auto now_ms = now().mono_ms;
+  const auto for_ms = now_ms - since_ms_;
+  const bool is_half = phase_ == phase::head && !in_.empty() && unsent() == 0;
+  if ((is_half && for_ms > most.head_ms) || (phase_ == phase::body && for_ms > most.body_ms))
+    return drop(bad_request("the request did not arrive in time"), 408);
+  if (unsent() != 0 && now_ms - unsent_since_ms_ > most.answer_ms) {
+    ++with_.counters.dropped;
+    return enter(phase::closed);
+  }
+  // Who has closed its side may still wait for the answer, but not for long.
+  if ((phase_ == phase::head && !is_half && for_ms > (is_new_ ? most.head_ms : most.idle_ms)) ||
+      (phase_ == phase::exchange && input_ended_ && for_ms > most.answer_ms) ||
+      (phase_ == phase::draining && for_ms > drain_ms))
+    enter(phase::closed);
+}
+
+// ---------------------------------------------------------------- requests
+
+bool connection::read_head() {
+  const auto most = with_.limits.head_max_bytes;
+  const auto end = std::string_view(in_).substr(0, most).find("\r\n\r\n");
+  if (end == std::string_view::npos) {
+    if (is_new_ && !tls_ && in_.starts_with("\x16\x03"))
+      refuse(bad_request("this address speaks HTTP without TLS", "begin the URL with http://"));
+    else if (in_.size() >= most)
+      refuse(bad_request("the head of the request has more than " + format_size(most)), 431);
+    return phase_ != phase::head;
+  }
+  ++with_.counters.requests;
+  is_new_ = false;
+  arriving_ = std::make_unique<arriving>();
+  arriving_->head = in_.substr(0, end + 4);
+  in_.erase(0, end + 4);
+  auto parsed = parse_http_request(arriving_->head);
+  if (!parsed || !*parsed) {
+    refuse(bad_request("the request is not HTTP/1.1 as this node reads it"),
+           parsed ? 400 : parsed.error());
+    return true;
+  }
+  const auto& request = arriving_->request = std::move(**parsed);
+  wants_head_only_ = request.method == "HEAD";
+  keeps_alive_ = request.keep_alive;
+  auto admitted = with_.requests.admit(request, certificate());
+  if (!admitted) {
+    keeps_alive_ = keeps_alive_ && !request.has_body();
+    answer(admitted.error());
+    return true;
+  }
+  arriving_->admitted = std::move(*admitted);
+  enter(phase::body);
+  if (request.lists("expect", "100-continue") && request.body_bytes <= with_.limits.body_max_bytes)
+    write("HTTP/1.1 100 Continue\r\n\r\n");
+  return true;
+}
+
+bool connection::read_body() {
+  auto& a = *arriving_;
+  const auto before = a.body.size();
+  tl::expected<std::size_t, int> used =
+      std::min<std::uint64_t>(a.request.body_bytes - before, in_.size());
+  if (a.request.is_chunked)
+    used = a.chunks.take(in_, a.body);
+  else
+    a.body.append(in_, 0, *used);
+  in_.erase(0, used.value_or(0));
+  with_.body_bytes += a.body.size() - before;
+  const auto most = with_.limits.body_max_bytes;
+  if (!used)
+    refuse(bad_request("the chunks of the body cannot be read"));
+  else if (std::max<std::uint64_t>(a.request.body_bytes, a.body.size()) > most)
+    refuse(make_error(errc::too_large, "the body has more than " + format_size(most)));
+  else if (a.request.is_chunked ? a.chunks.is_complete() : a.body.size() == a.request.body_bytes)
+    begin_exchange();
+  else if (with_.body_bytes > with_.limits.bodies_max_bytes && a.body.size() > ahead_max_bytes)
+    drop(too_busy("too many large requests are on their way to this node"));
+  return phase_ != phase::body;
+}
+
+void connection::begin_exchange() {
+  auto& a = *arriving_;
+  const bool streams = a.admitted.streams();
+  if (streams && with_.streams >= with_.limits.streams_max())
+    return refuse(too_busy("this node has as many streams and consoles open as it can"));
+  auto begun = with_.requests.begin(
+      a.request, std::move(a.admitted), a.body,
+      [this](const auto& shown) -> repl::port& { return port_for(shown); }, *this);
+  if (!begun) return answer(begun.error());
+  let_go_of_request();
+  exchange_ = std::move(*begun);
+  counts_as_stream_ = streams;
+  with_.streams += streams ? 1 : 0;
+  enter(phase::exchange);
+}
+
+void connection::let_go_of_request() {
+  if (arriving_) with_.body_bytes -= arriving_->body.size();
+  arriving_.reset();
+  exchange_.reset();
+  with_.streams -= std::exchange(counts_as_stream_, false) ? 1 : 0;
+  loop_.cancel(timer_);
+}
+
+std::optional<net::proof> connection::certificate() const {
+  if (!tls_) return std::nullopt;
+  return net::proof{tls_->other, tls_->key, tls_->certificate_ends, {}};
+}
+
+/// A proxy sends the requests of many over one connection.
+repl::port& connection::port_for(const std::optional<net::proof>& shown) {
+  const auto token = shown ? shown->token : std::string{};
+  if (!port_ || token != port_token_) port_.emplace(with_.door, remote_, shown, [this] { wake(); });
+  port_token_ = token;
+  return *port_;
+}
+
+// ---------------------------------------------------------------- answers
+
+void connection::answer(const http_answer& whole) {
+  write(encode_http_answer(whole, keeps_alive_, std::exchange(wants_head_only_, false)));
+  if (arriving_) let_go_of_request();  // an exchange may be the caller, and goes in advance()
+  enter(keeps_alive_ ? phase::head : phase::closing);
+}
+
+void connection::refuse(const error& why, int status) {
+  keeps_alive_ = false;
+  answer(failure(why, status));
+}
+
+void connection::drop(const error& why, int status) {
+  ++with_.counters.dropped;
+  refuse(why, status);
+}
+
+void connection::open_stream(const http_answer& head) {
+  write(encode_http_opening(head));
+  enter(phase::stream);
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,126 @@
+// One connection to the server: requests one after the other, each with its deadline.
+//
+//    ┌────────────────────────────────────┐
+//    └─► head ─► body ─► exchange ─► answer ─► closing
+//                            └─► stream ────────┘
+//
+// The next request is not looked at before the client has taken the answer to the last one, so a
+// connection holds one request and one answer at most. One that closes first reads what still
+// comes: to close a socket with unread bytes would reset it, and take the answer back.
+//
+// The server's thread only.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "runtime/api/exchange.hpp"
+#include "runtime/api/limits.hpp"
+#include "runtime/api/node_port.hpp"
+#include "runtime/api/service.hpp"
+#include "runtime/net/byte_stream.hpp"
+#include "runtime/net/tls_stream.hpp"
+
+namespace blixard::api {
+
+/// What the connections of a server share.
+struct common {
+  const server_limits limits;
+  node_door& door;
+  service& requests;
+  server_counters& counters;
+  std::function<void(std::uint64_t id)>
+      wake;  // calls go_on() of that connection, later in this turn
+  std::vector<char> scratch = std::vector<char>(net::byte_stream::read_min_bytes);
+  std::size_t body_bytes = 0;  // of all requests that are not complete
+  std::size_t streams = 0;
+};
+
+class connection final : net::io_handler, client_end {
+ public:
+  /// `tls`: what the stream finds out about the other side; null without TLS.
+  connection(common& with, std::uint64_t id, const net::address& remote,
+             std::unique_ptr<net::byte_stream> stream, std::shared_ptr<const net::tls_outcome> tls);
+  ~connection();
+  connection(const connection&) = delete;
+  connection& operator=(const connection&) = delete;
+
+  /// Does all that can be done now. False: it is over.
+  [[nodiscard]] bool go_on();
+  /// Looks at the deadlines.
+  void tick();
+
+  /// Since when it has been without a request that the node works on; nothing: it has one.
+  [[nodiscard]] std::optional<std::uint64_t> idle_since_ms() const;
+  [[nodiscard]] std::size_t unsent() const override { return out_.size() - sent_ + held_; }
+  [[nodiscard]] std::uint64_t unsent_since_ms() const noexcept { return unsent_since_ms_; }
+
+ private:
+  enum class phase : std::uint8_t { head, body, exchange, stream, closing, draining, closed };
+  /// A request until it is complete.
+  struct arriving {
+    std::string head;  // `request` points into it
+    http_request request;
+    service::admitted admitted;
+    http_chunks chunks;
+    std::string body;
+  };
+
+  void on_io(std::uint32_t events) noexcept override;
+  void answer(const http_answer& whole) override;
+  void open_stream(const http_answer& head) override;
+  void write(std::string_view bytes) override;
+  void end_stream() override { enter(phase::closing); }
+  [[nodiscard]] std::string& received() override { return in_; }
+  void wake_at(std::uint64_t mono_ms) override;
+  [[nodiscard]] repl::task_clock now() const override;
+
+  void enter(phase next);
+  void wake();
+  void read();
+  void flush();
+  [[nodiscard]] bool advance();
+  [[nodiscard]] bool read_head();
+  [[nodiscard]] bool read_body();
+  void begin_exchange();
+  void let_go_of_request();
+  void refuse(const error& why, int status = 0);
+  void drop(const error& why, int status = 0);  // the same, and counted
+  void watch();
+  [[nodiscard]] bool is_exchanging() const noexcept;
+  [[nodiscard]] std::optional<net::proof> certificate() const;
+  [[nodiscard]] repl::port& port_for(const std::optional<net::proof>& shown);
+
+  common& with_;
+  net::loop& loop_;
+  const std::uint64_t id_;
+  const net::address remote_;
+  const std::unique_ptr<net::byte_stream> stream_;
+  const std::shared_ptr<const net::tls_outcome> tls_;
+  std::optional<node_port> port_;
+  std::string port_token_;  // as proof's
+  std::unique_ptr<arriving> arriving_;
+  std::unique_ptr<exchange> exchange_;  // after port_: it goes first
+  std::string in_;
+  std::string out_;
+  std::size_t sent_ = 0;  // of out_
+  std::size_t held_ = 0;  // taken by TLS, and not by the socket
+  net::timer_id timer_;
+  std::uint64_t since_ms_ = 0;  // of the phase; of a head, its first byte
+  std::uint64_t unsent_since_ms_ = 0;
+  std::uint32_t watched_ = 0;
+  phase phase_ = phase::head;
+  bool is_new_ = true;  // it has had no request yet
+  bool keeps_alive_ = false;
+  bool wants_head_only_ = false;
+  bool counts_as_stream_ = false;
+  bool input_ended_ = false;
+  bool is_awake_ = false;
+};
+
+}  // namespace blixard::api

@@ -1,0 +1,133 @@
+#include "runtime/api/console_socket.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <utility>
+
+#include "messages/cluster.pb.h"
+#include "runtime/api/answers.hpp"
+#include "runtime/api/websocket.hpp"
+#include "runtime/repl/build.hpp"
+#include "runtime/shell/console.hpp"
+#include "runtime/shell/console_link.hpp"
+
+namespace blixard::api {
+namespace {
+
+using websocket::close_code;
+using websocket::opcode;
+
+constexpr std::uint64_t ping_every_ms = 20'000;  // proxies close what is silent for a minute
+
+class console_socket final : public exchange, shell::console_link::listener {
+ public:
+  console_socket(repl::invocation console, http_answer accepted, repl::port& node,
+                 client_end& client)
+      : console_(std::move(console)),
+        accepted_(std::move(accepted)),
+        node_(node),
+        client_(client) {}
+  ~console_socket() override {
+    if (looking_) node_.cancel(*looking_);
+  }
+
+  void turn() override {
+    if (!link_) return look_at_vm();
+    read_frames();
+    if (has_ended_) return;
+    const auto now_ms = client_.now().mono_ms;
+    if (now_ms >= ping_at_ms_) {
+      send(opcode::ping, {});
+      ping_at_ms_ = now_ms + ping_every_ms;
+    }
+    if (client_.unsent() == 0) link_->ask(now_ms);
+    link_->type(now_ms);
+    client_.wake_at(std::min(ping_at_ms_, link_->due_ms(now_ms)));
+  }
+
+ private:
+  void look_at_vm() {
+    if (looking_) return;
+    const auto question = repl::build::vm_show(console_, {});
+    if (!question) return client_.answer(failure(question.error()));
+    looking_ = node_.submit(*question, [this](const repl::reply& r) {
+      const auto vm = repl::result_of(r);
+      if (!vm.ok()) return client_.answer(failure(vm.failure));
+      client_.open_stream(accepted_);
+      tell({{"terminal", vm.answer->vm().backend() != pb::BACKEND_PROCESS}});
+      ping_at_ms_ = client_.now().mono_ms + ping_every_ms;
+      listener& self = *this;
+      link_.emplace(node_, console_, self);
+    });
+  }
+
+  /// What is typed is a stream of bytes: where one message ends does not matter.
+  void read_frames() {
+    auto& bytes = client_.received();
+    std::size_t used = 0;
+    while (!has_ended_ && link_->takes_keys() && client_.unsent() < websocket::frame_max_bytes) {
+      const auto next = websocket::parse(std::string_view(bytes).substr(used));
+      if (!next) return close(next.error());
+      if (!*next) break;
+      const auto& f = **next;
+      used += f.size;
+      if (f.is == opcode::close)
+        close(close_code::normal);
+      else if (f.is == opcode::ping)
+        send(opcode::pong, f.payload);
+      else if (f.is != opcode::pong && !console_.has("--read-only"))
+        link_->add_keys(f.payload);
+    }
+    bytes.erase(0, used);
+  }
+
+  void on_output(std::string_view bytes, bool is_earlier) override {
+    send(opcode::binary, is_earlier ? shell::without_questions(bytes) : std::string(bytes));
+  }
+  void on_note(const std::string& text, std::uint64_t skipped_bytes) override {
+    nlohmann::ordered_json note{{"note", text}};
+    if (skipped_bytes != 0) note["skipped"] = skipped_bytes;
+    tell(note);
+  }
+  void on_keys_lost(const repl::command_result& why) override {
+    const bool is_sure = outcome_of(why.failure.code) == outcome::fail;
+    on_note((is_sure ? "nothing was typed: " : "what was typed last may be lost: ") +
+                why.failure.message,
+            0);
+  }
+  void on_end(const repl::command_result& why) override {
+    send(opcode::text, failure_json(why.failure));
+    close(close_code::normal);
+  }
+
+  void tell(const nlohmann::ordered_json& what) {
+    send(opcode::text, what.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
+  }
+  void send(opcode is, std::string_view payload) {
+    if (!has_ended_) client_.write(websocket::encode(is, payload));
+  }
+  void close(close_code why) {
+    if (std::exchange(has_ended_, true)) return;
+    client_.write(websocket::encode_close(why));
+    client_.end_stream();
+  }
+
+  const repl::invocation console_;
+  const http_answer accepted_;
+  repl::port& node_;
+  client_end& client_;
+  std::optional<repl::call_id> looking_;
+  std::optional<shell::console_link> link_;  // once the socket is open
+  std::uint64_t ping_at_ms_ = 0;
+  bool has_ended_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<exchange> make_console_socket(repl::invocation console, http_answer accepted,
+                                              repl::port& node, client_end& client) {
+  return std::make_unique<console_socket>(std::move(console), std::move(accepted), node, client);
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,20 @@
+// `vm console` over a WebSocket. The link to the VM is that of the command line
+// (runtime/shell/console_link.hpp): it asks for the next piece when the client has taken the one
+// before, so a client that never reads costs one piece.
+#pragma once
+
+#include <memory>
+
+#include "runtime/api/exchange.hpp"
+#include "runtime/repl/commands.hpp"
+#include "runtime/repl/port.hpp"
+
+namespace blixard::api {
+
+/// `accepted`: the answer to the handshake, which is sent once the VM is known to be there.
+/// `node` and `client` outlive it.
+[[nodiscard]] std::unique_ptr<exchange> make_console_socket(repl::invocation console,
+                                                            http_answer accepted, repl::port& node,
+                                                            client_end& client);
+
+}  // namespace blixard::api

@@ -1,0 +1,138 @@
+#include "runtime/api/event_stream.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "messages/cluster.pb.h"
+#include "messages/proto.hpp"
+#include "runtime/api/answers.hpp"
+#include "runtime/api/call.hpp"
+#include "runtime/repl/build_parts.hpp"
+
+namespace blixard::api {
+namespace {
+
+constexpr std::uint32_t pulse_ms = 1'900;   // that a question waits for events
+constexpr std::uint32_t gathers_ms = 50;    // between two questions, unless there is more already
+constexpr std::uint32_t page_events = 256;  // with the rest of the last entry
+
+class event_stream final : public exchange {
+ public:
+  event_stream(event_plan plan, repl::port& node, client_end& client)
+      : plan_(std::move(plan)), node_(node), client_(client) {}
+  ~event_stream() override {
+    if (asking_) node_.cancel(*asking_);
+  }
+
+  void turn() override {
+    if (!std::exchange(has_begun_, true))
+      return number_nodes(
+          plan_.list, [this](const auto& r, repl::reply_fn done) { ask(r, std::move(done)); },
+          [this](const tl::expected<void, error>& ok) { ok ? begin() : fail(ok.error()); });
+    if (!asking_ && client_.unsent() == 0 && client_.now().mono_ms >= ask_at_ms_) ask_for_events();
+  }
+
+ private:
+  void begin() {
+    const auto list = plan_.list.spec->build(plan_.list, {});
+    if (!list) return fail(list.error());
+    if (!parse(question_, list->body)) return fail(make_error(errc::internal, "not a query"));
+    question_.set_stale(true);
+    auto& wanted = *question_.mutable_event_list();
+    if (plan_.resume) wanted.set_after(*plan_.resume);
+    wanted.set_limit(wanted.has_after() ? page_events : 1);
+    ask_for_events();
+  }
+
+  void ask(const repl::request& r, repl::reply_fn done) {
+    asking_ = node_.submit(r, [this, then = std::move(done)](const repl::reply& answer) {
+      asking_.reset();
+      then(answer);
+    });
+  }
+
+  void ask_for_events() {
+    ask(repl::build::make_request(question_.stale() ? frame_kind::local : frame_kind::query,
+                                  question_, {}),
+        [this](const repl::reply& r) { take(repl::result_of(r)); });
+  }
+
+  void take(const repl::command_result& r) {
+    if (r.failure.code == errc::overloaded && is_open_)
+      return pause(std::max(gathers_ms, r.failure.retry_after_ms));
+    if (r.failure.code == errc::invalid_state && question_.stale()) {  // a witness has no events
+      question_.set_stale(false);
+      return ask_for_events();
+    }
+    if (!r.ok()) return fail(r.failure);
+    const auto& got = r.answer->events();
+    auto& wanted = *question_.mutable_event_list();
+    if (wanted.after() != 0 && got.kept_from() != 0)
+      return fail(make_error(errc::not_found,
+                             "the events before index " + std::to_string(got.kept_from()) +
+                                 " are not kept any more",
+                             "take the list again, and follow from its index"),
+                  410);
+    if (!std::exchange(is_open_, true))
+      client_.open_stream({.content_type = "text/event-stream",
+                           .headers = "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n"
+                                      "X-Content-Type-Options: nosniff\r\n"});
+    const bool has_more = wanted.has_after() && got.truncated();
+    if (wanted.has_after() && !got.items().empty()) write_events(r);
+    wanted.set_after(std::max(wanted.after(), got.next()));
+    wanted.set_limit(page_events);
+    wanted.set_wait_ms(pulse_ms);
+    write_pulse(wanted.after(), r.node);
+    pause(has_more ? 0 : gathers_ms);
+  }
+
+  /// A client that goes on behind an id has all of that entry.
+  void write_events(const repl::command_result& r) {
+    const auto whole = nlohmann::ordered_json::parse(repl::render_json(r, &plan_.list));
+    const auto& all = whole.at("result").at("events");
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      const auto& index = all[i].at("index");
+      const bool ends_entry = i + 1 == all.size() || all[i + 1].at("index") != index;
+      client_.write("event: event\n" + (ends_entry ? "id: " + index.dump() + "\n" : "") +
+                    "data: " + all[i].dump() + "\n\n");
+    }
+  }
+
+  void write_pulse(std::uint64_t index, node_id self) {
+    const nlohmann::ordered_json pulse{{"index", index},
+                                       {"node", self.value()},
+                                       {"leader", plan_.leader().value()},
+                                       {"time_ms", client_.now().wall_ms}};
+    client_.write("event: pulse\nid: " + std::to_string(index) + "\ndata: " + pulse.dump() +
+                  "\n\n");
+  }
+
+  void pause(std::uint32_t ms) {
+    ask_at_ms_ = client_.now().mono_ms + ms;
+    client_.wake_at(ask_at_ms_);
+  }
+
+  void fail(const error& why, int status = 0) {
+    if (!is_open_) return client_.answer(failure(why, status));
+    client_.write("event: failure\ndata: " + failure_json(why) + "\n\n");
+    client_.end_stream();
+  }
+
+  event_plan plan_;
+  repl::port& node_;
+  client_end& client_;
+  pb::Query question_;
+  std::optional<repl::call_id> asking_;
+  std::uint64_t ask_at_ms_ = 0;
+  bool has_begun_ = false;
+  bool is_open_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<exchange> make_event_stream(event_plan plan, repl::port& node, client_end& client) {
+  return std::make_unique<event_stream>(std::move(plan), node, client);
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,128 @@
+#include "runtime/api/node_port.hpp"
+
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace blixard::api {
+
+/// The server's side: its thread only.
+struct node_port::calls {
+  struct open_call {
+    repl::reply_fn done;
+    std::uint64_t given_up_ns = 0;
+  };
+
+  void end(repl::call_id id, const repl::reply& r) {
+    const auto found = open.extract(id);
+    if (found.empty()) return;  // cancelled
+    found.mapped().done(r);
+    on_answered();
+  }
+
+  void take(const frame& answer) {
+    const auto id = answer.header().request.value();
+    if (answer.pieces().size() == 1) return end(id, answer.pieces().front().bytes());
+    std::string whole;
+    whole.reserve(answer.header().length);
+    for (const auto& piece : answer.pieces()) whole += piece.text();
+    end(id, std::as_bytes(std::span{whole}));
+  }
+
+  void end_all_until(std::uint64_t time_ns, const error& why) {
+    std::vector<repl::call_id> late;
+    for (const auto& [id, one] : open)
+      if (one.given_up_ns <= time_ns) late.push_back(id);
+    for (const auto id : late) end(id, tl::unexpected(why));
+  }
+
+  std::function<void()> on_answered;
+  std::map<repl::call_id, open_call> open;
+  repl::call_id last = 0;
+};
+
+/// The node's side: the I/O loop's thread only. It connects with the first request, and again after
+/// the node has closed.
+class node_port::link final : public net::inner_client, public std::enable_shared_from_this<link> {
+ public:
+  link(node_door& door, const net::address& remote, std::shared_ptr<const net::proof> shown,
+       std::weak_ptr<calls> asker)
+      : door_(door), remote_(remote), shown_(std::move(shown)), asker_(std::move(asker)) {}
+
+  void send(const frame_ptr& request) {
+    if (!id_) id_ = door_.io.open_inner(remote_, shown_, shared_from_this());
+    if (auto ok = door_.io.receive_inner(id_, request); !ok)
+      tell([id = request->header().request.value(), why = ok.error()](calls& to) {
+        to.end(id, tl::unexpected(why));
+      });
+  }
+  void close() {
+    if (id_) door_.io.close(id_);
+  }
+
+  void take(frame_ptr answer) override {
+    door_.waiting_bytes += answer->wire_size();
+    door_.own.post([&door = door_, asker = asker_, f = std::move(answer)] {
+      if (const auto to = asker.lock()) to->take(*f);
+      door.waiting_bytes -= f->wire_size();
+    });
+  }
+  [[nodiscard]] bool takes_answers() const override {
+    return door_.waiting_bytes < door_.waiting_max_bytes;
+  }
+  void on_closed() override {
+    id_ = {};
+    tell([](calls& to) {
+      to.end_all_until(UINT64_MAX, make_error(errc::connection_lost,
+                                              "the node closed the connection before it answered"));
+    });
+  }
+
+ private:
+  void tell(std::function<void(calls&)> what) {
+    if (asker_.expired()) return;
+    door_.own.post([asker = asker_, news = std::move(what)] {
+      if (const auto to = asker.lock()) news(*to);
+    });
+  }
+
+  node_door& door_;
+  const net::address remote_;
+  const std::shared_ptr<const net::proof> shown_;
+  const std::weak_ptr<calls> asker_;
+  connection_id id_;
+};
+
+node_port::node_port(node_door& door, const net::address& remote,
+                     const std::optional<net::proof>& shown, std::function<void()> on_answered)
+    : door_(door),
+      calls_(std::make_shared<calls>()),
+      link_(std::make_shared<link>(
+          door, remote, shown ? std::make_shared<const net::proof>(*shown) : nullptr, calls_)) {
+  calls_->on_answered = std::move(on_answered);
+}
+
+node_port::~node_port() {
+  if (calls_->last != 0) door_.of_io.post([to = link_] { to->close(); });
+}
+
+repl::call_id node_port::submit(const repl::request& r, repl::reply_fn done) {
+  constexpr std::uint64_t grace_ms = 1000;  // the router answers at the deadline, by its ticks
+  const auto id = ++calls_->last;
+  calls_->open[id] = {std::move(done), door_.own.now_ns() + (r.timeout_ms + grace_ms) * 1'000'000};
+  const frame_header header{
+      .kind = r.kind, .deadline_ms = r.timeout_ms, .request = request_id{id}, .target = r.target};
+  door_.of_io.post([to = link_, request = frame::make(header, r.body)] { to->send(request); });
+  return id;
+}
+
+void node_port::cancel(repl::call_id id) { calls_->open.erase(id); }
+
+void node_port::process() {
+  if (calls_->open.empty()) return;
+  calls_->end_all_until(door_.own.now_ns(),
+                        make_error(errc::timeout, "the node did not answer in time"));
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,150 @@
+#include "runtime/api/openapi.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "messages/errc.hpp"
+#include "runtime/api/result_schemas.hpp"
+#include "runtime/api/routes.hpp"
+
+namespace blixard::api {
+namespace {
+
+using json = nlohmann::ordered_json;
+
+/// What does not follow from the command table.
+constexpr std::string_view frame_of_document = R"json({
+  "openapi": "3.0.3",
+  "info": {"title": "Blixard", "description": "Every command of Blixard, at any node of a cluster."},
+  "servers": [{"url": "/"}],
+  "security": [{"token": []}, {"cookie": []}],
+  "paths": {},
+  "components": {
+    "securitySchemes": {
+      "token": {"type": "http", "scheme": "bearer", "description": "the word of `token create`"},
+      "cookie": {"type": "apiKey", "in": "cookie", "name": "__Host-blixard"}},
+    "parameters": {
+      "IdempotencyKey": {"name": "Idempotency-Key", "in": "header",
+        "description": "the same request with the same key gets the first answer again",
+        "schema": {"type": "string", "minLength": 1, "maxLength": 255}},
+      "LastEventId": {"name": "Last-Event-ID", "in": "header",
+        "description": "continue behind this index", "schema": {"type": "string"}}},
+    "responses": {
+      "Failed": {"description": "it was not done (op: fail), or nobody can tell (op: info)",
+        "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Failure"}}}}},
+    "schemas": {
+      "Error": {"type": "object", "required": ["code", "message"], "properties": {
+        "code": {"type": "string", "enum": []}, "message": {"type": "string"},
+        "hint": {"type": "string"}, "retry_after_ms": {"type": "integer"}}}}}})json";
+
+json json_content(json schema) { return {{"application/json", {{"schema", std::move(schema)}}}}; }
+
+json schema_of(const member& m) {
+  json one{{"type", m.is == member::value::toggle   ? "boolean"
+                    : m.is == member::value::number ? "integer"
+                                                    : "string"}};
+  if (m.is == member::value::number) one["format"] = "int64";
+  if (!m.choices.empty()) one["enum"] = repl::split_choices(m.choices);
+  return m.repeated ? json{{"type", "array"}, {"items", std::move(one)}} : one;
+}
+
+json parameters_of(const route& r) {
+  auto out = json::array();
+  for (const auto& m : r.members) {
+    json one{{"name", m.name}, {"in", "query"}, {"required", m.required}, {"schema", schema_of(m)}};
+    if (!m.help.empty()) one["description"] = m.help;
+    out.push_back(std::move(one));
+  }
+  if (r.is == route::kind::events) out.push_back(reference_to("parameters/LastEventId"));
+  return out;
+}
+
+json body_of(const std::vector<member>& members) {
+  json schema{{"type", "object"}, {"additionalProperties", false}, {"properties", json::object()}};
+  for (const auto& m : members) {
+    auto one = schema_of(m);
+    if (!m.help.empty()) one["description"] = m.help;
+    schema["properties"][m.name] = std::move(one);
+    if (m.required) schema["required"].push_back(m.name);
+  }
+  return {{"required", true}, {"content", json_content(std::move(schema))}};
+}
+
+/// What stands around every result. Null for `result`: that of a failure.
+json envelope_of(const json& result) {
+  const json number{{"type", "integer"}, {"format", "int64"}};
+  const bool failed = result.is_null();
+  json all{{"op", {{"type", "string"}, {"enum", repl::split_choices(failed ? "fail|info" : "ok")}}},
+           {"index", number},
+           {"term", number},
+           {"node", number},
+           {"dry_run", {{"type", "boolean"}}},
+           {"result", failed ? any_object() : result}};
+  if (failed) all["error"] = reference_to("schemas/Error");
+  return {{"type", "object"},
+          {"required", json::array({"op", failed ? "error" : "result"})},
+          {"properties", std::move(all)}};
+}
+
+json responses_of(route::kind is, const json& result) {
+  auto out = json::object();
+  if (is == route::kind::console)
+    out["101"] = {{"description", "a WebSocket: binary frames are bytes, text frames JSON"}};
+  else if (is == route::kind::events)
+    out["200"] = {{"description", "server-sent events: event, pulse, failure"},
+                  {"content", {{"text/event-stream", {{"schema", {{"type", "string"}}}}}}}};
+  else
+    out["200"] = {{"description", "done"}, {"content", json_content(envelope_of(result))}};
+  out["default"] = reference_to("responses/Failed");
+  return out;
+}
+
+json operation_of(const route& r, const result_schemas& results) {
+  auto id = r.path.substr(std::string_view("/v1/").size());
+  std::ranges::replace(id, '/', '_');
+  const bool follows = r.is == route::kind::events;
+  json out{{"operationId", id},
+           {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
+           {"summary", follows ? "follow the events as they come" : r.spec->summary}};
+  out["parameters"] =
+      r.reads ? parameters_of(r) : json::array({reference_to("parameters/IdempotencyKey")});
+  if (!r.reads) out["requestBody"] = body_of(r.members);
+  out["responses"] = responses_of(r.is, results.of(*r.spec));
+  return out;
+}
+
+json cookie_operation(const char* id, const char* summary, const std::vector<member>& members,
+                      const json& result) {
+  return {{"operationId", id},
+          {"tags", json::array({"tools"})},
+          {"summary", summary},
+          {"security", json::array()},
+          {"requestBody", body_of(members)},
+          {"responses", responses_of(route::kind::call, result)}};
+}
+
+}  // namespace
+
+std::string openapi_text(std::string_view version) {
+  const result_schemas results;
+  auto paths = json::object();
+  for (const auto& r : routes())
+    if (r.is != route::kind::needs_files)
+      paths[r.path][r.reads ? "get" : "post"] = operation_of(r, results);
+  paths["/v1/login"]["post"] =
+      cookie_operation("login", "get a cookie for a token", {{.name = "token", .required = true}},
+                       results.of(*find_route("/v1/whoami").value()->spec));
+  paths["/v1/logout"]["post"] = cookie_operation("logout", "remove the cookie", {}, any_object());
+
+  auto out = json::parse(frame_of_document);
+  out["info"]["version"] = version;
+  out["paths"] = std::move(paths);
+  auto& schemas = out["components"]["schemas"];
+  for (int code = 1; code < errc_count; ++code)
+    schemas["Error"]["properties"]["code"]["enum"].push_back(to_string(static_cast<errc>(code)));
+  schemas["Failure"] = envelope_of(nullptr);
+  schemas.update(results.named());
+  return out.dump(1);
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,213 @@
+#include "runtime/api/result_schemas.hpp"
+
+#include <algorithm>
+#include <array>
+#include <memory>
+
+#include "messages/check.hpp"
+#include "messages/cluster.pb.h"
+#include "runtime/repl/format.hpp"
+
+namespace blixard::api {
+namespace {
+
+using json = nlohmann::ordered_json;
+using google::protobuf::FieldDescriptor;
+using google::protobuf::Message;
+
+/// Which result a command has is the one thing that its row does not say.
+struct kind_of_result {
+  std::string_view name;
+  std::string_view field;     // of pb::Answer
+  std::string_view commands;  // the first one shows it
+};
+
+// What is an item of a list stands before that list.
+constexpr auto kinds_of_results = std::to_array<kind_of_result>({
+    {"Vm", "vm", "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore"},
+    {"VmList", "vms", "vm list"},
+    {"Explanation", "decision", "vm explain"},
+    {"Lines", "lines", "vm logs|metrics"},
+    {"Disk", "disks", "disk show|disk create|disk set|disk detach"},
+    {"Image", "images", "image show|image add|snapshot create"},
+    {"SnapshotList", "images", "snapshot list"},
+    {"Network", "networks", "network show|network create|network set"},
+    {"NetworkList", "networks", "network list"},
+    {"Rule", "rules", "rule create"},
+    {"RuleList", "rules", "rule list"},
+    {"Node", "nodes", "node show"},
+    {"NodeList", "nodes", "node list|node cordon|node uncordon|node drain|node undrain"},
+    {"ClusterStatus", "status", "cluster status"},
+    {"Members", "joined", "cluster join|cluster remove"},
+    {"Digest", "digest", "cluster digest"},
+    {"Key", "kv", "kv get|kv put|kv cas"},
+    {"KeyList", "kv_items", "kv list"},
+    {"Quota", "quotas", "quota show"},
+    {"QuotaList", "quotas", "quota list"},
+    {"Access", "access", "access grant|access revoke"},
+    {"AccessList", "access", "access list"},
+    {"Caller", "caller", "whoami"},
+    {"NewToken", "tokens", "token create"},
+    {"Invitations", "tokens", "node invite"},
+    {"TokenList", "tokens", "token list"},
+    {"Caches", "caches", "cache stats"},
+});
+
+constexpr std::string_view any_text = "any";  // as the key of an object: it is a map
+constexpr int sample_depth_max = 6;
+
+void fill(Message& m, int depth);
+
+void fill_field(Message& m, const FieldDescriptor* f, int depth) {
+  const auto* r = m.GetReflection();
+  const bool many = f->is_repeated();
+  switch (f->cpp_type()) {
+    case FieldDescriptor::CPPTYPE_INT32:
+      return many ? r->AddInt32(&m, f, 1) : r->SetInt32(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_INT64:
+      return many ? r->AddInt64(&m, f, 1) : r->SetInt64(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_UINT32:
+      return many ? r->AddUInt32(&m, f, 1) : r->SetUInt32(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_UINT64:
+      return many ? r->AddUInt64(&m, f, 1) : r->SetUInt64(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_DOUBLE:
+      return many ? r->AddDouble(&m, f, 1) : r->SetDouble(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_FLOAT:
+      return many ? r->AddFloat(&m, f, 1) : r->SetFloat(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_BOOL:
+      return many ? r->AddBool(&m, f, true) : r->SetBool(&m, f, true);
+    case FieldDescriptor::CPPTYPE_ENUM:
+      return many ? r->AddEnumValue(&m, f, 1) : r->SetEnumValue(&m, f, 1);
+    case FieldDescriptor::CPPTYPE_STRING:
+      return many ? r->AddString(&m, f, std::string(any_text))
+                  : r->SetString(&m, f, std::string(any_text));
+    case FieldDescriptor::CPPTYPE_MESSAGE:
+      if (depth < sample_depth_max)
+        fill(many ? *r->AddMessage(&m, f) : *r->MutableMessage(&m, f), depth + 1);
+  }
+}
+
+void fill(Message& m, int depth) {
+  const auto* type = m.GetDescriptor();
+  for (int i = 0; i < type->field_count(); ++i) fill_field(m, type->field(i), depth);
+}
+
+/// Lists get one item each, in which nothing is set.
+void add_empty_items(Message& m) {
+  const auto* type = m.GetDescriptor();
+  for (int i = 0; i < type->field_count(); ++i)
+    if (const auto* f = type->field(i); f->is_repeated() && f->message_type() != nullptr)
+      m.GetReflection()->AddMessage(&m, f);
+}
+
+json sample_of(const kind_of_result& kind, const repl::invocation& shown_by, bool is_full) {
+  auto answer = std::make_shared<pb::Answer>();
+  const auto* field = pb::Answer::descriptor()->FindFieldByName(std::string(kind.field));
+  CHECK(field != nullptr);
+  auto& result = *pb::Answer::GetReflection()->MutableMessage(answer.get(), field);
+  is_full ? fill(result, 0) : add_empty_items(result);
+  return json::parse(repl::render_json({.answer = answer}, &shown_by)).at("result");
+}
+
+/// Of a value as it is with all set, and with nothing; null: the other sample has no such value.
+json schema_from(const json* full, const json* empty) {
+  const auto has_value = [](const json* v) { return v != nullptr && !v->is_null(); };
+  const auto part = [&](const json* v, const auto& key) { return &v->at(key); };
+  const auto member_of = [&](const json* v, const std::string& key) {
+    return has_value(v) && v->contains(key) ? part(v, key) : nullptr;
+  };
+  const auto item_of = [&](const json* v) {
+    return has_value(v) && v->is_array() && !v->empty() ? &v->front() : nullptr;
+  };
+  const auto* shown = has_value(full) ? full : empty;
+  if (!has_value(shown)) return json::object();
+  json out{{"type", shown->is_number_integer() ? "integer" : shown->type_name()}};
+  if (shown->is_number_integer()) out["format"] = "int64";
+  if (shown->is_array()) out["items"] = schema_from(item_of(full), item_of(empty));
+  if (shown->is_object() && (shown->empty() || shown->contains(any_text))) {
+    out["additionalProperties"] = schema_from(member_of(shown, std::string(any_text)), nullptr);
+  } else if (shown->is_object()) {
+    for (const auto* sample : {full, empty})
+      if (has_value(sample) && sample->is_object())
+        for (const auto& one : sample->items())
+          out["properties"][one.key()] =
+              schema_from(member_of(full, one.key()), member_of(empty, one.key()));
+  }
+  if ((full != nullptr && full->is_null()) || (empty != nullptr && empty->is_null()))
+    out["nullable"] = true;
+  return out;
+}
+
+repl::invocation example_of(std::string_view command) {
+  const auto table = repl::command_table();
+  const auto row = std::ranges::find(table, command, &repl::command_spec::name);
+  CHECK(row != table.end());
+  return repl::parse_command(repl::split_words(row->example).value()).value();
+}
+
+json object_with(json properties) {
+  return {{"type", "object"}, {"properties", std::move(properties)}};
+}
+
+json array_of(json items) { return {{"type", "array"}, {"items", std::move(items)}}; }
+
+}  // namespace
+
+json reference_to(std::string_view what) { return {{"$ref", "#/components/" + std::string(what)}}; }
+
+json any_object() { return {{"type", "object"}, {"additionalProperties", true}}; }
+
+result_schemas::result_schemas() {
+  for (const auto& kind : kinds_of_results) {
+    const auto commands = repl::split_choices(kind.commands);
+    const auto shown_by = example_of(commands.front());
+    const auto full = sample_of(kind, shown_by, true);
+    const auto empty = sample_of(kind, shown_by, false);
+    auto schema = schema_from(&full, &empty);
+    for (auto& part : schema["properties"]) refer_to_named(part);
+    named_[std::string(kind.name)] = std::move(schema);
+    for (const auto& command : commands) name_by_command_[command] = kind.name;
+  }
+  add_what_no_sample_shows();
+}
+
+void result_schemas::add_what_no_sample_shows() {
+  const json text{{"type", "string"}};
+  const json number{{"type", "integer"}, {"format", "int64"}};
+  // Keys that come and go with the values.
+  named_["Vm"]["properties"]["next_start"]["additionalProperties"] = true;
+  named_["ClusterStatus"]["properties"]["summary"]["properties"]["vms_by_phase"] = {
+      {"type", "object"}, {"additionalProperties", number}};
+  // Lists that are put together from several answers, or leave some of one out.
+  const auto add_list = [&](const char* command, const char* key, std::string_view name) {
+    const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));
+    named_[std::string(name)] = object_with({{key, array_of(reference_to(item))},
+                                             {"truncated", {{"type", "boolean"}}},
+                                             {"next", text}});
+    name_by_command_[command] = name;
+  };
+  add_list("disk list", "disks", "DiskList");
+  add_list("image list", "images", "ImageList");
+  named_["EachVm"] =
+      object_with({{"vms", array_of(object_with({{"name", text},
+                                                 {"op", text},
+                                                 {"error", reference_to("schemas/Error")},
+                                                 {"index", number},
+                                                 {"result", reference_to("schemas/Vm")}}))}});
+}
+
+void result_schemas::refer_to_named(json& schema) const {
+  if (!schema.contains("items")) return;
+  for (const auto& known : named_.items())
+    if (schema["items"] == known.value()) schema["items"] = reference_to("schemas/" + known.key());
+}
+
+json result_schemas::of(const repl::command_spec& command) const {
+  if (command.act == repl::action::several)
+    return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
+  const auto found = name_by_command_.find(command.name());
+  if (found == name_by_command_.end()) return any_object();
+  return reference_to("schemas/" + std::string(found->second));
+}
+
+}  // namespace blixard::api

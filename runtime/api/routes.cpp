@@ -1,0 +1,342 @@
+#include "runtime/api/routes.hpp"
+
+#include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+
+#include "messages/check.hpp"
+#include "messages/http.hpp"
+#include "runtime/base/nesting.hpp"
+#include "runtime/base/suggest.hpp"
+#include "runtime/base/utf8.hpp"
+#include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/task.hpp"
+
+namespace blixard::api {
+namespace {
+
+using repl::action;
+using repl::command_spec;
+using repl::completes;
+using repl::build::refuse;
+
+// ---------------------------------------------------------------- from the rows
+
+constexpr auto verbs_that_read = std::to_array<std::string_view>(
+    {"list", "show", "status", "get", "logs", "explain", "top", "figures", "plan", "digest",
+     "stats", "whoami", "metrics", "hotpaths"});
+constexpr auto flags_of_terminals =
+    std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once"});
+/// Of `event list`, and no filters.
+constexpr auto flags_of_pages =
+    std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
+
+bool is_among(std::span<const std::string_view> all, std::string_view one) {
+  return std::ranges::find(all, one) != all.end();
+}
+
+/// "--stop-timeout": "stop_timeout"; "HOST:PORT": "host_port".
+std::string member_name(std::string_view word) {
+  std::string out(word.substr(word.find_first_not_of('-')));
+  for (char& c : out) {
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+    if ((c < 'a' || c > 'z') && (c < '0' || c > '9')) c = '_';
+  }
+  return out;
+}
+
+bool takes_url(const repl::arg_spec& a) { return a.name.ends_with("|URL"); }
+
+member member_of(const repl::arg_spec& a) {
+  return {.name = takes_url(a) ? "url" : member_name(a.name),
+          .to = member::goes::argument,
+          .is = takes_url(a) ? member::value::url : member::value::text,
+          .choices = a.kind == completes::choice ? a.choices : "",
+          .required = !a.optional && !a.several,
+          .repeated = a.several || a.rest};
+}
+
+member member_of(const repl::flag_spec& f) {
+  member out{.name = member_name(f.name),
+             .flag = f.name,
+             .help = std::string(f.help),
+             .choices = f.kind == completes::choice ? f.choices : "",
+             .repeated = f.repeated};
+  if (f.value.empty()) out.is = member::value::toggle;
+  if (f.value == "N" || f.value == "INDEX") out.is = member::value::number;
+  if (f.kind == completes::file) {
+    out.is = member::value::text_of_file;
+    out.help = "the text of a " + out.help;
+  }
+  return out;
+}
+
+const command_spec& row_of(std::string_view name) {
+  const auto table = repl::command_table();
+  const auto found = std::ranges::find(table, name, &command_spec::name);
+  CHECK(found != table.end());
+  return *found;
+}
+
+/// The row's example says so: it makes a command for the log, and takes an operation id.
+bool is_one_entry(const command_spec& c) {
+  auto example = repl::split_words(c.example).and_then(
+      [](const auto& words) { return repl::parse_command(words); });
+  if (!example || c.build == nullptr) return false;
+  if (c.act == action::several) example->args.resize(1);
+  const auto made = c.build(*example, {});
+  if (!made || (made->kind != frame_kind::command && made->kind != frame_kind::planned))
+    return false;
+  return !repl::task(*example, {"example", 1}, 1000, repl::asker::program).start({}).result;
+}
+
+void add(route& r, member m) {
+  if (std::ranges::find(r.members, m.name, &member::name) == r.members.end())
+    r.members.push_back(std::move(m));
+}
+
+void add_members_of_the_api(route& r) {
+  const auto& c = *r.spec;
+  const auto wait = [&](std::string help, std::string_view choices) {
+    add(r, {.name = "wait", .to = member::goes::wait, .help = std::move(help), .choices = choices});
+  };
+  add(r, {.name = "fields",
+          .to = member::goes::fields,
+          .help = "only these keys of the result, or of the items of a list, with commas between"});
+  if (!r.is_one_entry) return;
+  if (c.group == "vm")
+    wait("answer when the VM is in this phase",
+         std::ranges::find(row_of("wait vm").flags, "--for", &repl::flag_spec::name)->choices);
+  if (c.name() == "node drain") wait("answer when the node is empty", "empty");
+  if (c.group != "kv")
+    add(r, {.name = "dry_run",
+            .to = member::goes::dry_run,
+            .is = member::value::toggle,
+            .help = "answer as the command would be answered now, and change nothing"});
+}
+
+route::kind kind_of(const command_spec& c) {
+  const auto is_local_file = [](const repl::arg_spec& a) {
+    return a.kind == completes::file && !takes_url(a);
+  };
+  if (std::ranges::any_of(c.args, is_local_file)) return route::kind::needs_files;
+  if (c.act == action::console) return route::kind::console;
+  return c.name() == "event follow" ? route::kind::events : route::kind::call;
+}
+
+route route_of(const command_spec& c) {
+  route r{.spec = &c, .path = "/v1/" + c.name(), .is = kind_of(c)};
+  std::ranges::replace(r.path, ' ', '/');
+  if (r.is == route::kind::needs_files) return r;
+  const bool streams = r.is != route::kind::call;
+  r.reads = streams || c.act == action::wait_vm || is_among(verbs_that_read, c.verb);
+  r.is_one_entry = !r.reads && is_one_entry(c);
+  if (r.is == route::kind::events) r.spec = &row_of("event list");  // again and again
+  for (const auto& a : r.spec->args) add(r, member_of(a));
+  for (const auto flags : {r.spec->flags, repl::common_flags()})
+    for (const auto& f : flags)
+      if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
+        add(r, member_of(f));
+  if (!streams) add_members_of_the_api(r);
+  return r;
+}
+
+// ---------------------------------------------------------------- from a request
+
+/// The values of each member of a route, by its place; a switch that is on has one.
+using given_values = std::vector<std::vector<std::string>>;
+
+tl::expected<std::size_t, error> place_of(const route& r, const std::string& name) {
+  std::vector<std::string> known;
+  for (const auto& m : r.members) {
+    if (m.name == name) return known.size();
+    known.push_back(m.name);
+  }
+  std::string hint = name.size() < 64 ? did_you_mean(name, known) : "";
+  hint += hint.empty() ? "it takes " : " It takes ";
+  for (const auto& one : known) hint += one + (&one == &known.back() ? "" : ", ");
+  return refuse(r.path + " has no member " + repl::build::quoted(name), hint);
+}
+
+tl::expected<void, error> take_text(const member& m, std::string text,
+                                    std::vector<std::string>& values) {
+  if (m.is == member::value::toggle) {
+    if (text == "false") return {};
+    if (text != "true" && !text.empty()) return refuse(m.name + " is neither true nor false");
+  }
+  if (!values.empty() && !m.repeated && m.to != member::goes::fields)
+    return refuse(m.name + " takes one value");
+  values.push_back(std::move(text));
+  return {};
+}
+
+tl::expected<void, error> take_json(const member& m, const nlohmann::json& value,
+                                    std::vector<std::string>& values) {
+  if (value.is_null()) return {};
+  if (m.is == member::value::toggle)
+    return value.is_boolean() ? take_text(m, value.dump(), values)
+                              : refuse(m.name + " is neither true nor false");
+  const auto take_one = [&](const nlohmann::json& one) -> tl::expected<void, error> {
+    if (one.is_string()) return take_text(m, one.get<std::string>(), values);
+    if (one.is_number()) return take_text(m, one.dump(), values);
+    return refuse(
+        m.name + (m.repeated ? " must be an array of texts" : " must be text or a number"), m.help);
+  };
+  if (!value.is_array()) return take_one(value);
+  for (const auto& one : value)
+    if (auto ok = take_one(one); !ok) return ok;
+  return {};
+}
+
+/// The words of a command line, and what the API keeps for itself.
+class order_maker {
+ public:
+  explicit order_maker(const route& r) {
+    if (!r.spec->group.empty()) words_.emplace_back(r.spec->group);
+    words_.emplace_back(r.spec->verb);
+  }
+
+  tl::expected<void, error> add(const member& m, std::vector<std::string>& values) {
+    if (values.empty() && m.required) return refuse(m.name + " is missing");
+    if (m.to == member::goes::argument && !values.empty() && left_out_ != nullptr)
+      return refuse(m.name + " needs " + left_out_->name);
+    if (m.to == member::goes::argument && values.empty()) left_out_ = &m;
+    for (auto& value : values)
+      if (auto ok = add_one(m, std::move(value)); !ok) return ok;
+    return {};
+  }
+
+  tl::expected<order, error> finish() {
+    words_.emplace_back("--");
+    words_.insert(words_.end(), std::move_iterator(args_.begin()), std::move_iterator(args_.end()));
+    auto command = repl::parse_command(words_);
+    if (!command) return tl::unexpected(std::move(command.error()));
+    command->texts = std::move(out_.command.texts);
+    out_.command = std::move(*command);
+    return std::move(out_);
+  }
+
+ private:
+  tl::expected<void, error> add_one(const member& m, std::string value) {
+    switch (m.to) {
+      case member::goes::argument:
+        if (m.is == member::value::url && !value.starts_with("http://") &&
+            !value.starts_with("https://"))
+          return refuse("url must begin with http:// or https://",
+                        "`blixard image add IMAGE FILE` uploads a file of your machine");
+        args_.push_back(std::move(value));
+        break;
+      case member::goes::flag:
+        words_.emplace_back(m.flag);
+        if (m.is == member::value::text_of_file) value = name_for(std::move(value));
+        if (m.is != member::value::toggle) words_.push_back(std::move(value));
+        break;
+      case member::goes::fields:
+        for (const auto field : http_list(value, ',')) out_.fields.emplace_back(field);
+        break;
+      case member::goes::wait:
+        if (const auto all = repl::split_choices(m.choices); std::ranges::count(all, value) == 0)
+          return refuse("wait: " + repl::build::quoted(value) + " is not known",
+                        "one of " + std::string(m.choices));
+        out_.wait = std::move(value);
+        break;
+      case member::goes::dry_run:
+        out_.dry_run = true;
+        break;
+    }
+    return {};
+  }
+
+  /// As errors about it then call it.
+  std::string name_for(std::string text) {
+    auto& texts = out_.command.texts;
+    auto name = texts.empty() ? "the text" : "text " + std::to_string(texts.size() + 1);
+    texts.emplace(name, std::move(text));
+    return name;
+  }
+
+  std::vector<std::string> words_;
+  std::vector<std::string> args_;
+  const member* left_out_ = nullptr;  // an argument
+  order out_;
+};
+
+tl::expected<order, error> order_of(const route& r, given_values given) {
+  order_maker maker(r);
+  for (std::size_t i = 0; i < given.size(); ++i)
+    if (auto ok = maker.add(r.members[i], given[i]); !ok) return tl::unexpected(ok.error());
+  return maker.finish();
+}
+
+/// Not ordered: that kind looks through all keys for each new one.
+tl::expected<nlohmann::json, error> object_in(std::string_view body) {
+  if (body.empty()) return nlohmann::json::object();
+  if (!is_utf8(body)) return refuse("the body is not UTF-8", "send it as UTF-8");
+  if (nests_too_deeply(body)) return refuse("the body nests too deeply");
+  auto parsed = nlohmann::json::parse(body, nullptr, false);
+  if (!parsed.is_object())
+    return refuse(parsed.is_discarded() ? "the body is not JSON" : "the body is not a JSON object",
+                  R"(such as {"name": "web"})");
+  return parsed;
+}
+
+}  // namespace
+
+std::span<const route> routes() {
+  static const auto all = [] {
+    std::vector<route> out;
+    for (const auto& c : repl::command_table())
+      if (c.act != action::help && c.act != action::watch && c.act != action::timing &&
+          c.act != action::source && c.act != action::quit)
+        out.push_back(route_of(c));
+    return out;
+  }();
+  return all;
+}
+
+tl::expected<const route*, error> find_route(std::string_view path) {
+  const auto all = routes();
+  if (const auto found = std::ranges::find(all, path, &route::path); found != all.end())
+    return &*found;
+  std::vector<std::string> paths(all.size());
+  std::ranges::transform(all, paths.begin(), &route::path);
+  const auto hint = path.size() < 64 ? did_you_mean(path, paths) : "";
+  return refuse("there is no " + repl::build::shown(path),
+                hint.empty() ? "/v1/openapi.json lists all paths" : hint, errc::not_found);
+}
+
+tl::expected<order, error> order_in_query(const route& r, std::string_view query) {
+  auto pairs = parse_http_query(query);
+  if (!pairs) return refuse("the query has a % without two hexadecimal digits", "write % as %25");
+  given_values given(r.members.size());
+  for (auto& [name, value] : *pairs) {
+    const auto at = place_of(r, name);
+    if (!at) return tl::unexpected(at.error());
+    if (auto ok = take_text(r.members[*at], std::move(value), given[*at]); !ok)
+      return tl::unexpected(ok.error());
+  }
+  return order_of(r, std::move(given));
+}
+
+tl::expected<order, error> order_in_body(const route& r, std::string_view body) {
+  const auto object = object_in(body);
+  if (!object) return tl::unexpected(object.error());
+  given_values given(r.members.size());
+  for (const auto& [name, value] : object->items()) {
+    const auto at = place_of(r, name);
+    if (!at) return tl::unexpected(at.error());
+    if (auto ok = take_json(r.members[*at], value, given[*at]); !ok)
+      return tl::unexpected(ok.error());
+  }
+  return order_of(r, std::move(given));
+}
+
+tl::expected<std::string, error> token_in_body(std::string_view body) {
+  const auto object = object_in(body);
+  if (!object || object->size() != 1 || !object->contains("token") ||
+      !object->at("token").is_string())
+    return refuse(R"(a login is {"token": "WORD"})", "`token create NAME` makes a word");
+  return object->at("token").get<std::string>();
+}
+
+}  // namespace blixard::api

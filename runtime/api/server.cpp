@@ -1,0 +1,196 @@
+#include "runtime/api/server.hpp"
+
+#include <sys/epoll.h>
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <map>
+#include <thread>
+#include <utility>
+
+#include "runtime/api/connection.hpp"
+#include "runtime/base/system.hpp"
+#include "runtime/net/socket.hpp"
+#include "runtime/net/tls_credentials.hpp"
+
+namespace blixard::api {
+
+class server::listener final : net::io_handler {
+ public:
+  listener(server_options options, net::loop& of_io, net::transport& io)
+      : options_(std::move(options)),
+        certificate_(options_.certificate),
+        door_{loop_, of_io, io, options_.limits.answers_max_bytes},
+        service_(page_files(options_.page, options_.page_dir), options_.version, options_.leader),
+        common_{options_.limits, door_, service_, counters_,
+                [this](std::uint64_t id) { loop_.run_later([this, id] { go_on(id); }); }} {}
+
+  tl::expected<void, error> open() {
+    if (options_.tls) {
+      if (auto ok = certificate_.renew(); !ok) return ok;
+      scratch_.make();
+    }
+    auto fd = net::listen_on(options_.bind);
+    if (!fd) return tl::unexpected(std::move(fd.error()));
+    fd_ = std::move(*fd);
+    address_ = net::local_endpoint(fd_.get());
+    if (const int code = loop_.watch(fd_.get(), EPOLLIN, *this); code != 0)
+      return tl::unexpected(make_error(
+          errc::unavailable, "cannot watch " + address_.to_string() + ": " + system_text(code)));
+    return {};
+  }
+
+  void start() {
+    thread_ = std::thread([this] {
+      prctl(PR_SET_NAME, "blixard-http");
+      loop_.run();
+      connections_.clear();
+      loop_.unwatch(fd_.get());
+      fd_.reset();
+    });
+  }
+
+  void stop() {
+    loop_.stop();
+    if (thread_.joinable()) thread_.join();
+  }
+
+  [[nodiscard]] const net::address& address() const noexcept { return address_; }
+  [[nodiscard]] const server_counters& counters() const noexcept { return counters_; }
+
+ private:
+  static constexpr std::uint64_t ms_ns = 1'000'000;
+  static constexpr int accepts_per_turn = 16;  // who is let in is heard before the next ones are
+  static constexpr std::uint64_t accept_pause_ms = 100;
+  static constexpr std::uint64_t renew_every_ms = 1000;
+  static constexpr std::uint64_t slow_reader_ms = 2000;
+
+  using connection_map = std::map<std::uint64_t, std::unique_ptr<connection>>;
+
+  void on_io(std::uint32_t /*events*/) noexcept override {
+    for (int i = 0; i < accepts_per_turn; ++i) {
+      auto next = net::accept_one(fd_.get());
+      if (next) {
+        take(std::move(*next));
+      } else if (next.error() == EAGAIN) {
+        return;
+      } else if (next.error() != ECONNABORTED && next.error() != EINTR) {
+        loop_.change(fd_.get(), 0);  // out of descriptors: the listener would stay readable
+        loop_.after(accept_pause_ms * ms_ns, [this] { loop_.change(fd_.get(), EPOLLIN); });
+        return;
+      }
+    }
+  }
+
+  void take(net::accepted one) {
+    if (connections_.size() >= options_.limits.connections_max && !drop_idlest()) {
+      ++counters_.dropped;
+      return;
+    }
+    net::tune_stream_socket(one.fd.get(), static_cast<std::uint32_t>(options_.limits.answer_ms));
+    std::unique_ptr<net::byte_stream> stream;
+    std::shared_ptr<net::tls_outcome> outcome;
+    if (options_.tls) {
+      renew_certificate();
+      outcome = std::make_shared<net::tls_outcome>();
+      stream = std::make_unique<net::tls_stream>(
+          std::move(one.fd),
+          net::tls_stream_options{.prepare = [this](ssl_st* s) { certificate_.show_on(s); }},
+          options_.tls->context(loop_.now_ns()).get(), scratch_, outcome);
+    } else {
+      stream = net::make_socket_stream(std::move(one.fd));
+    }
+    const auto id = ++last_id_;
+    connections_[id] =
+        std::make_unique<connection>(common_, id, one.remote, std::move(stream), outcome);
+    counters_.connections = connections_.size();
+    if (!ticks_) ticks_ = loop_.every(options_.limits.tick_ms * ms_ns, [this] { tick(); });
+  }
+
+  void renew_certificate() {
+    if (loop_.now_ns() < renew_at_ns_) return;
+    renew_at_ns_ = loop_.now_ns() + renew_every_ms * ms_ns;
+    const auto ok = certificate_.renew();
+    const auto why = ok ? std::string{} : ok.error().message;
+    if (std::exchange(certificate_trouble_, why) != why && !ok)
+      options_.warn("the API keeps its previous certificate: " + why);
+  }
+
+  void go_on(std::uint64_t id) {
+    const auto at = connections_.find(id);
+    if (at != connections_.end() && !at->second->go_on()) close(at);
+    if (door_.waiting_bytes > 2 * door_.waiting_max_bytes) drop_slow_readers(0);
+  }
+
+  /// A node that nobody is connected to does not wake up.
+  void tick() {
+    for (const auto& [id, c] : connections_) c->tick();
+    drop_slow_readers(slow_reader_ms);
+    if (connections_.empty()) loop_.cancel(std::exchange(ticks_, {}));
+  }
+
+  void close(connection_map::iterator at) {
+    connections_.erase(at);
+    counters_.connections = connections_.size();
+  }
+
+  /// Closes the connection with the highest weight, if there is one above 0.
+  template <class Weigh>
+  bool drop_heaviest(Weigh weigh) {
+    const auto at = std::ranges::max_element(connections_, {},
+                                             [&](const auto& one) { return weigh(*one.second); });
+    if (at == connections_.end() || weigh(*at->second) == 0) return false;
+    ++counters_.dropped;
+    close(at);
+    return true;
+  }
+
+  bool drop_idlest() {
+    return drop_heaviest(
+        [](const connection& c) { return UINT64_MAX - c.idle_since_ms().value_or(UINT64_MAX); });
+  }
+
+  /// While answers take all their room, the node makes none for anybody.
+  void drop_slow_readers(std::uint64_t for_ms) {
+    const auto now_ms = loop_.now_ns() / ms_ns;
+    const auto backlog = [&](const connection& c) {
+      return now_ms - c.unsent_since_ms() >= for_ms ? c.unsent() : 0;
+    };
+    while (door_.waiting_bytes >= door_.waiting_max_bytes && drop_heaviest(backlog)) {
+    }
+  }
+
+  const server_options options_;
+  net::loop loop_;
+  web_certificate certificate_;
+  net::tls_scratch scratch_;
+  server_counters counters_;
+  node_door door_;
+  service service_;
+  common common_;
+  unique_fd fd_;
+  net::address address_;
+  connection_map connections_;
+  std::uint64_t last_id_ = 0;
+  net::timer_id ticks_;
+  std::uint64_t renew_at_ns_ = 0;
+  std::string certificate_trouble_;  // that was told last
+  std::thread thread_;
+};
+
+tl::expected<std::unique_ptr<server>, error> server::open(server_options options, net::loop& of_io,
+                                                          net::transport& io) {
+  auto made = std::make_unique<listener>(std::move(options), of_io, io);
+  if (auto ok = made->open(); !ok) return tl::unexpected(std::move(ok.error()));
+  return std::unique_ptr<server>(new server(std::move(made)));
+}
+
+server::server(std::unique_ptr<listener> l) noexcept : listener_(std::move(l)) {}
+server::~server() = default;
+void server::start() { listener_->start(); }
+void server::stop() { listener_->stop(); }
+const net::address& server::address() const noexcept { return listener_->address(); }
+const server_counters& server::counters() const noexcept { return listener_->counters(); }
+
+}  // namespace blixard::api

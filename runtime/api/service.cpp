@@ -1,0 +1,204 @@
+#include "runtime/api/service.hpp"
+
+#include <initializer_list>
+#include <utility>
+
+#include "runtime/api/answers.hpp"
+#include "runtime/api/call.hpp"
+#include "runtime/api/caller.hpp"
+#include "runtime/api/console_socket.hpp"
+#include "runtime/api/event_stream.hpp"
+#include "runtime/api/openapi.hpp"
+#include "runtime/api/websocket.hpp"
+#include "runtime/base/hex.hpp"
+#include "runtime/base/sha256.hpp"
+#include "runtime/base/units.hpp"
+#include "runtime/repl/procedure.hpp"
+
+namespace blixard::api {
+namespace {
+
+constexpr std::size_t key_max_bytes = 255;
+
+tl::unexpected<http_answer> refused(const error& why, int status = 0) {
+  return tl::unexpected(failure(why, status));
+}
+
+tl::unexpected<http_answer> wrong(int status, std::string message, std::string hint,
+                                  std::string_view header = {}) {
+  auto out =
+      failure(make_error(errc::invalid_argument, std::move(message), std::move(hint)), status);
+  out.headers += header;
+  return tl::unexpected(std::move(out));
+}
+
+/// GET changes nothing, and no form of another page can send JSON.
+tl::expected<void, http_answer> check_form(const http_request& request, bool reads, bool streams) {
+  if (reads) {
+    if (request.method != "GET" && (streams || request.method != "HEAD"))
+      return wrong(405, "this path only reads", "ask with GET, and put the members in the query",
+                   streams ? "Allow: GET\r\n" : "Allow: GET, HEAD\r\n");
+    if (request.has_body())
+      return wrong(400, "a GET request has no body", "put the members in the query");
+    return {};
+  }
+  if (request.method != "POST")
+    return wrong(405, "this path changes something", "send it a JSON object with POST",
+                 "Allow: POST\r\n");
+  const auto type = http_list(request.header("content-type").value_or(""), ';');
+  if (type.empty() || !equal_ignoring_case(type.front(), "application/json"))
+    return wrong(415, "the body must be JSON", "send Content-Type: application/json");
+  if (!request.query.empty())
+    return wrong(400, "a POST request has no query", "put the members in the JSON object");
+  return {};
+}
+
+std::string hash_of_parts(std::initializer_list<std::string_view> parts) {
+  sha256 hash;
+  for (const auto part : parts) {
+    hash.add(std::to_string(part.size()) + ":");
+    hash.add(part);
+  }
+  return hex_of(hash.end().substr(0, 16));
+}
+
+/// The same for all ways to write one command.
+std::string hash_of_command(const repl::invocation& command) {
+  auto out = hash_of_parts({command.spec->name()});
+  for (const auto& arg : command.args) out = hash_of_parts({out, arg});
+  for (const auto& [flag, values] : command.flags)
+    for (const auto& value : values)
+      if (flag != "--timeout") out = hash_of_parts({out, flag, value});
+  for (const auto& [name, text] : command.texts) out = hash_of_parts({out, name, text});
+  return out;
+}
+
+/// Nobody's key is in the way of another's.
+std::string session_of(const std::optional<net::proof>& shown, std::string_view key) {
+  std::string owner = shown ? shown->token : "";
+  if (owner.empty() && shown && shown->holder) owner = net::to_string(*shown->holder);
+  return "http-" + hash_of_parts({owner, key});
+}
+
+/// It was refused before anything could happen, for a reason that may pass.
+bool is_worth_repeating(const repl::command_result& r) {
+  const int status = status_of(r.failure.code);
+  return !r.each && (status == 401 || status == 429 || status == 503);
+}
+
+}  // namespace
+
+service::service(page_files files, std::string version, std::function<node_id()> leader)
+    : files_(std::move(files)), version_(std::move(version)), leader_(std::move(leader)) {}
+
+tl::expected<service::admitted, http_answer> service::admit(
+    const http_request& request, const std::optional<net::proof>& of_connection) const {
+  if (const auto why = of_connection ? std::nullopt : why_not_this_host(request))
+    return refused(*why, 421);
+  if (!request.path.starts_with("/v1/")) {
+    const auto ok = check_form(request, true, false);
+    return tl::unexpected(ok ? files_.answer(request) : ok.error());
+  }
+  if (const auto why = why_foreign(request, of_connection.has_value())) return refused(*why);
+  admitted out{.shown = of_connection};
+  if (request.path == "/v1/login") out.is = admitted::kind::login;
+  if (request.path == "/v1/logout") out.is = admitted::kind::logout;
+  const bool is_about_cookie = out.is != admitted::kind::command;
+  if (request.path == "/v1/openapi.json") out.is = admitted::kind::description;
+  if (of_connection && !is_about_cookie) {
+    auto shown = proof_in(request, *of_connection);
+    if (!shown) return refused(shown.error());
+    out.shown = std::move(*shown);
+  }
+  const auto by = find_route(out.is == admitted::kind::command ? request.path : "/v1/whoami");
+  if (!by) return refused(by.error());
+  out.by = *by;
+  if (out.by->is == route::kind::needs_files)
+    return refused(make_error(errc::unsupported,
+                              out.by->spec->name() + " needs files of your machine",
+                              "run it there: blixard " + std::string(out.by->spec->example)));
+  if (auto ok = check_form(request, out.by->reads && !is_about_cookie, out.streams()); !ok)
+    return tl::unexpected(std::move(ok.error()));
+  return out;
+}
+
+service::begun service::begin(const http_request& request, admitted a, std::string_view body,
+                              const port_fn& node, client_end& client) {
+  if (a.is == admitted::kind::command)
+    return begin_command(request, a, body, node(a.shown), client);
+  if (a.is == admitted::kind::logout) {
+    auto out = json_answer(200, repl::render_json({}, nullptr));
+    out.headers += end_of_cookie();
+    return tl::unexpected(std::move(out));
+  }
+  // The door says whether a token counts; also without a majority, by what this node knows.
+  call_plan plan{.by = a.by, .wanted = order_in_query(*a.by, "stale").value()};
+  if (a.is == admitted::kind::description) {
+    if (!a.shown) return tl::unexpected(json_answer(200, description()));
+    plan.on_end = [this](const repl::command_result& who, http_answer& answer) {
+      if (who.ok()) answer = json_answer(200, description());
+    };
+  } else if (a.shown) {
+    const auto token = token_in_body(body).and_then(word_in);
+    if (!token) return refused(token.error());
+    a.shown->token = net::hash_of_secret(token->secret);
+    plan.on_end = [cookie = cookie_for(*token)](const repl::command_result& who,
+                                                http_answer& answer) {
+      if (who.ok()) answer.headers += cookie;
+    };
+  }
+  return make_call(std::move(plan), node(a.shown), client);
+}
+
+service::begun service::begin_command(const http_request& request, const admitted& a,
+                                      std::string_view body, repl::port& node, client_end& client) {
+  const auto& by = *a.by;
+  auto wanted = by.reads ? order_in_query(by, request.query) : order_in_body(by, body);
+  if (!wanted) return refused(wanted.error());
+  if (a.streams()) return begin_stream(request, by, std::move(*wanted), node, client);
+  call_plan plan{.by = &by, .wanted = std::move(*wanted)};
+  const auto key = request.header("idempotency-key");
+  if (!key || by.reads || plan.wanted.dry_run) return make_call(std::move(plan), node, client);
+  if (key->empty() || key->size() > key_max_bytes)
+    return wrong(400, "Idempotency-Key must have 1 to 255 characters", "a UUID is a good one");
+  const auto session = session_of(a.shown, *key);
+  const auto& command = plan.wanted.command;
+  const bool is_several =
+      by.spec->act == repl::action::several && repl::names_several(command).value_or(false);
+  if (by.is_one_entry && !is_several) {
+    plan.op = {session, 1};
+  } else if (auto before = kept_.begin(session, hash_of_command(command))) {
+    return tl::unexpected(std::move(*before));
+  } else {
+    plan.on_end = [this, session](const repl::command_result& r, const http_answer& answer) {
+      kept_.end(session, is_worth_repeating(r) ? std::nullopt : std::optional{answer});
+    };
+  }
+  return make_call(std::move(plan), node, client);
+}
+
+service::begun service::begin_stream(const http_request& request, const route& by, order wanted,
+                                     repl::port& node, client_end& client) const {
+  if (by.is == route::kind::console) {
+    auto accepted = websocket::accept(request);
+    if (!accepted)
+      return wrong(426, "a console is a WebSocket", "/v1/vm/logs has its last lines",
+                   "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n");
+    return make_console_socket(std::move(wanted.command), std::move(*accepted), node, client);
+  }
+  event_plan plan{.list = std::move(wanted.command), .leader = leader_};
+  if (const auto last = request.header("last-event-id").value_or(""); !last.empty()) {
+    const auto index = parse_unsigned(last);
+    if (!index)
+      return wrong(400, "Last-Event-ID is not an index", "it is the last id of the stream");
+    plan.resume = *index;
+  }
+  return make_event_stream(std::move(plan), node, client);
+}
+
+const std::string& service::description() {
+  if (description_.empty()) description_ = openapi_text(version_);
+  return description_;
+}
+
+}  // namespace blixard::api

@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""What the HTTP API costs: a call against the native client, puts beside open streams, the memory of idle ones.
+
+    http_api.py --bin BLIXARD [--smoke] [--json FILE]
+
+Calls go one at a time to the leader of three nodes, in turns through one kept connection to the API and through one
+`ctl --jsonl`: both give the same JSON. Reported are medians. Puts are those of `bench kv` with 64 clients, alone and
+beside 100 event streams that are read. Memory is what a node with TLS gains by 1,000 idle streams, and by 100 consoles
+of a VM that prints without a pause, which nobody reads.
+
+Exit codes: 0 it ran (met targets or not), 1 something failed.
+"""
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import pathlib
+import re
+import resource
+import ssl
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from compare import Failed, Report
+from on_cluster import bench, parser_of, result_of, run
+
+if TYPE_CHECKING:
+    from harness import Cluster, Node  # when it runs, only compare.py knows where that is
+
+Figure = tuple[str, float, str]  # what, the value, what is wanted
+CALLS = {"kv put k v": ("kv/put", '{"key":"k","value":"v"}'), "kv get k": ("kv/get?key=k", ""),
+         "vm show v0": ("vm/show?name=v0", ""), "vm list": ("vm/list", "")}
+
+
+def microseconds(call: Callable[[], bytes], times: int) -> float:
+    took = []
+    for _ in range(times):
+        began = time.perf_counter()
+        answer = call()
+        took.append(time.perf_counter() - began)
+        if not answer.startswith(b'{"op":"ok"'):
+            raise Failed(answer[:300].decode())
+    return statistics.median(took) * 1e6
+
+
+def calls(node: Node, options: argparse.Namespace) -> list[Figure]:
+    import api
+    figures = []
+    words = [options.bin, "ctl", "--connect", node.address, "--jsonl"]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as ctl, \
+            api.connect(node.url) as line, line.makefile("rb") as answers:
+        def native(command: str) -> bytes:
+            assert ctl.stdin and ctl.stdout
+            ctl.stdin.write(command.encode() + b"\n")
+            ctl.stdin.flush()
+            return ctl.stdout.readline()
+
+        def by_http(request: bytes) -> bytes:
+            line.sendall(request)
+            while answers.readline() != b"\r\n":
+                pass
+            return bytes(answers.readline())
+        for i in range(100):
+            microseconds(lambda: native(f"vm create v{i} --stopped --memory 32M"), 1)
+        for command, (path, body) in CALLS.items():
+            request = (f"{'POST' if body else 'GET'} /v1/{path} HTTP/1.1\r\nContent-Type: application/json\r\n"
+                       f"Content-Length: {len(body)}\r\n\r\n{body}").encode()
+            rounds = [(microseconds(lambda: by_http(request), options.calls),
+                       microseconds(lambda: native(command), options.calls)) for _ in range(options.rounds)]
+            http_us, native_us = (statistics.median(side) for side in zip(*rounds))
+            figures.append((f"{command}: {http_us:.0f} us / {native_us:.0f} us native",
+                            statistics.median(a / b for a, b in rounds), "<= 1.3"))
+    return figures
+
+
+def puts(node: Node, options: argparse.Namespace) -> list[Figure]:
+    import api
+
+    def rate(streams: int) -> float:
+        with contextlib.ExitStack() as stack:
+            opened = [stack.enter_context(contextlib.closing(api.Events(api.Api(node.url)))) for _ in range(streams)]
+            load = bench(options.bin, [node], 64, options.seconds)
+            while opened and load.poll() is None:
+                for stream in opened:
+                    stream.to_pulse()
+            return float(result_of(load)["ops_per_second"])
+    rate(0)  # the keys, and a warm log
+    ratios = []
+    for number in range(options.rounds):
+        rates = {streams: rate(streams) for streams in (0, options.streams // 10)[:: -1 if number % 2 else 1]}
+        ratios.append(rates[options.streams // 10] / rates[0])
+    return [(f"puts beside {options.streams // 10} streams / alone", statistics.median(ratios), ">= 0.95")]
+
+
+def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
+    import api
+    import certificates
+    import harness
+    certs = certificates.Certificates(folder / "certs", 9)
+    node = harness.Node(folder, 9, ["--backend", "process", *certs.flags("node-9")])
+    node.client_env = certs.env("node-9")
+
+    def megabytes() -> float:
+        return int(re.findall(r"RssAnon:\s*(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[0]) / 1000
+    with contextlib.ExitStack() as stack:
+        stack.callback(node.end)
+        node.start("--bootstrap")
+        harness.eventually("names are known", lambda: node.ok("cluster", "status")["level"] >= 2)
+        node.ok("vm", "create", "loud", "--memory", "32M", "--command", "yes")
+        node.ok("wait", "vm", "loud")
+        client = api.Api(node.url, node.ok("token", "create", "alice")["word"],
+                         ssl.create_default_context(cafile=certs.files("client")[0]))
+        before = megabytes()
+        streams = [stack.enter_context(contextlib.closing(api.Events(client, tenant="quiet")))
+                   for _ in range(options.streams)]
+        if refused := [one.body for one in streams if one.status != 200]:
+            raise Failed(json.dumps(refused[0]))
+        for stream in 2 * streams:
+            stream.to_pulse()
+        with_streams = megabytes()
+        for _ in range(options.streams // 10):
+            stack.enter_context(contextlib.closing(api.Console(client, name="loud")))
+        time.sleep(options.seconds)
+        return [(f"MB for {options.streams:,} idle streams with TLS", with_streams - before, "<= 20"),
+                (f"MB for {options.streams // 10} consoles that are not read", megabytes() - with_streams, "<= 20")]
+
+
+def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    node = cluster.leader()
+    return {"figures": calls(node, options) + puts(node, options) + memory(pathlib.Path(cluster.folder), options)}
+
+
+def print_report(report: Report) -> None:
+    for what, value, wanted in report["figures"]:
+        print(f"{what}: {value:.2f} (wanted: {wanted})")
+
+
+def options_of(arguments: Sequence[str]) -> argparse.Namespace:
+    options = parser_of(__doc__, "one short round with 20 streams").parse_args(arguments)
+    options.rounds, options.calls, options.seconds, options.streams = (
+        (1, 5, 1, 20) if options.smoke else (5, 300, 4, 1000))
+    return options
+
+
+if __name__ == "__main__":
+    sys.exit(run("http_api.py", options_of(sys.argv[1:]), measure, print_report))

@@ -1,0 +1,53 @@
+// What the API reads behind the parser of HTTP: the members of each route as a query and as JSON,
+// credentials, and frames of a WebSocket.
+#include "runtime/api/caller.hpp"
+#include "runtime/api/routes.hpp"
+#include "runtime/api/websocket.hpp"
+#include "tests/fuzz/fuzz.hpp"
+
+namespace blixard::fuzz {
+namespace {
+
+void check(const api::route& r, const tl::expected<api::order, error>& got) {
+  if (!got) {
+    CHECK(!got.error().message.empty());
+    return;
+  }
+  CHECK(got->command.spec == r.spec);
+  for (const auto& flag : r.spec->flags)
+    for (const auto& value : got->command.values(flag.name))
+      CHECK(flag.kind != repl::completes::file || got->command.texts.contains(value));
+}
+
+}  // namespace
+
+void one(input in) {
+  const auto& r = api::routes()[in.byte() % api::routes().size()];
+  const slice bytes = whole(in.rest());
+  const std::string_view text = bytes.text();
+  check(r, api::order_in_query(r, text));
+  check(r, api::order_in_body(r, text));
+  (void)api::token_in_body(text);
+  const http_request request{.headers = {{"Host", text}, {"Origin", text}, {"Cookie", text}}};
+  (void)api::why_not_this_host(request);
+  (void)api::why_foreign(request, true);
+  if (const auto shown = api::proof_in(request, {})) CHECK(!shown->token.empty());
+  if (const auto frame = api::websocket::parse(text); frame && *frame) {
+    CHECK((*frame)->size <= text.size());
+    const auto less = api::websocket::parse(text.substr(0, (*frame)->size - 1));
+    CHECK(less.has_value() && !*less);
+  }
+}
+
+std::vector<std::string> examples() {
+  const std::string vm_create(1, '\0');
+  return {vm_create + R"({"name":"a","vcpus":2,"label":["a=b"],"ssh_key":"x","dry_run":true})",
+          vm_create + "name=a&label=a%3Db&user_data=%23!&fields=a,b&wait=running",
+          "\x02{\"name\":[\"a\",\"b\"],\"force\":true}",
+          "\x01"
+          "a=b; __Host-blixard=blx1aaaa",
+          "\x01\x82\x83"
+          "maskabc"};
+}
+
+}  // namespace blixard::fuzz

@@ -1,0 +1,146 @@
+// The command table as paths and members, and its description in OpenAPI.
+#include "runtime/api/routes.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "runtime/api/openapi.hpp"
+#include "runtime/repl/build.hpp"
+
+namespace blixard::api {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+const route& route_at(std::string_view path) { return *find_route(path).value(); }
+
+std::string refusal_of_body(std::string_view path, std::string_view body) {
+  const auto got = order_in_body(route_at(path), body);
+  return got ? "" : got.error().message + " / " + got.error().hint;
+}
+
+TEST(routes, every_command_has_one_but_for_the_words_of_the_shell) {
+  std::vector<std::string> without;
+  for (const auto& c : repl::command_table()) {
+    auto path = "/v1/" + c.name();
+    std::ranges::replace(path, ' ', '/');
+    if (!find_route(path)) without.push_back(c.name());
+  }
+  EXPECT_THAT(without, ElementsAre("help", "watch", "timing", "source", "quit"));
+}
+
+TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
+  const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
+  for (const auto& r : routes()) {
+    if (r.is != route::kind::call) continue;
+    EXPECT_EQ(std::ranges::count(r.members, member::goes::argument, &member::to),
+              std::ssize(r.spec->args))
+        << r.path;
+    for (const auto& f : r.spec->flags)
+      EXPECT_EQ(std::ranges::count(r.members, f.name, &member::flag),
+                of_terminals.contains(f.name) ? 0 : 1)
+          << r.path << " " << f.name;
+  }
+}
+
+TEST(routes, nothing_that_is_asked_with_get_changes_anything) {
+  for (const auto& r : routes()) {
+    const auto example = repl::parse_command(repl::split_words(r.spec->example).value()).value();
+    EXPECT_FALSE(r.reads && repl::build::changes_state(example)) << r.path;
+  }
+  // These change something by a question to one node.
+  for (const auto* path : {"/v1/image/add", "/v1/snapshot/create", "/v1/cluster/rekey"})
+    EXPECT_FALSE(route_at(path).reads) << path;
+}
+
+// A flag that reads a file of this side must say so, or a caller would name one of the node's.
+TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vms_node) {
+  const std::set<std::string_view> of_nodes{"--kernel", "--initrd", "--disk-image",
+                                            "--backing-image", "--on-node"};
+  for (const auto& r : routes())
+    for (const auto& f : r.spec->flags) {
+      const bool names_a_file = f.value.find("FILE") != std::string_view::npos || f.value == "DIR";
+      EXPECT_TRUE(!names_a_file || f.kind == repl::completes::file || of_nodes.contains(f.name))
+          << r.path << " " << f.name;
+    }
+  const auto got = order_in_body(route_at("/v1/vm/create"),
+                                 R"({"name":"a","ssh_key":["/etc/a","b"],"user_data":"/etc/c"})");
+  ASSERT_TRUE(got);
+  EXPECT_THAT(got->command.values("--ssh-key"), ElementsAre("the text", "text 2"));
+  EXPECT_EQ(got->command.texts.at(got->command.value("--user-data").value()), "/etc/c");
+  for (const auto* path : {"/v1/backup/create", "/v1/backup/restore", "/v1/cluster/backup"})
+    EXPECT_EQ(route_at(path).is, route::kind::needs_files) << path;
+  EXPECT_THAT(refusal_of_body("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
+              HasSubstr("must begin with http"));
+}
+
+TEST(routes, only_what_is_one_entry_of_the_log_has_an_operation_id_and_a_dry_run) {
+  for (const auto* path : {"/v1/vm/create", "/v1/vm/stop", "/v1/node/drain", "/v1/access/grant"}) {
+    EXPECT_TRUE(route_at(path).is_one_entry) << path;
+    EXPECT_EQ(std::ranges::count(route_at(path).members, "dry_run", &member::name), 1) << path;
+  }
+  for (const auto* path : {"/v1/token/create", "/v1/cluster/remove", "/v1/snapshot/create"}) {
+    EXPECT_FALSE(route_at(path).is_one_entry) << path;
+    EXPECT_THAT(refusal_of_body(path, R"({"dry_run":true})"), HasSubstr("has no member"));
+  }
+}
+
+TEST(order, a_query_and_a_body_say_the_same_as_a_command_line) {
+  const auto& stop = route_at("/v1/vm/stop");
+  const auto line = repl::parse_command(
+      repl::split_words("vm stop --force --timeout 2.5 --label a=1 -- --tenant=x B").value());
+  for (const auto& got :
+       {order_in_query(stop, "name=--tenant%3Dx&force&name=B&timeout=2.5&label=a=1&fields=a,b"),
+        order_in_body(stop, R"({"name":["--tenant=x","B"],"force":true,"timeout":2.5,
+                                "label":"a=1","tenant":null,"dry_run":false,"fields":["a","b"]})")}) {
+    ASSERT_TRUE(got) << got.error().message;
+    EXPECT_EQ(got->command.args, line->args);
+    EXPECT_EQ(got->command.flags, line->flags);
+    EXPECT_THAT(got->fields, ElementsAre("a", "b"));
+    EXPECT_FALSE(got->dry_run);
+  }
+}
+
+TEST(order, says_what_is_wrong) {
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {"[]", "not a JSON object"},
+      {"{", "not JSON"},
+      {"{\"name\":\"\xff\"}", "not UTF-8"},
+      {std::string(100'000, '['), "nests too deeply"},
+      {"{}", "name is missing"},
+      {R"({"name":["a","b"]})", "name takes one value"},
+      {R"({"name":"a","stopped":"yes"})", "stopped is neither true nor false"},
+      {R"({"name":"a","label":{"a":"b"}})", "label must be an array of texts"},
+      {R"({"name":"a","wait":"done"})", "wait: \"done\" is not known"},
+      {R"({"name":"a","o":"table"})", "has no member \"o\" / it takes name, like,"},
+      {R"({"name":"a","restart":"alway"})", "did you mean always?"}};
+  for (const auto& [body, says] : cases)
+    EXPECT_THAT(refusal_of_body("/v1/vm/create", body), HasSubstr(says));
+}
+
+TEST(openapi, describes_every_route_and_refers_only_to_what_it_has) {
+  const auto document = nlohmann::json::parse(openapi_text("1.2.3"));
+  EXPECT_EQ(document.at("info").at("version"), "1.2.3");
+  for (const auto& r : routes())
+    EXPECT_EQ(document.at("paths").contains(r.path), r.is != route::kind::needs_files) << r.path;
+  const auto flat = document.flatten();
+  for (const auto& one : flat.items()) {
+    if (!one.key().ends_with("/$ref")) continue;
+    const nlohmann::json::json_pointer to(one.value().get<std::string>().substr(1));
+    EXPECT_TRUE(document.contains(to)) << one.value();
+  }
+  EXPECT_EQ(flat.at("/components/schemas/Vm/properties/vcpus/type"), "integer");
+  EXPECT_EQ(flat.at("/components/schemas/Vm/properties/labels/additionalProperties/type"),
+            "string");
+  EXPECT_EQ(flat.at("/components/schemas/Vm/properties/next_start/nullable"), true);
+  EXPECT_EQ(flat.at("/components/schemas/VmList/properties/vms/items/$ref"),
+            "#/components/schemas/Vm");
+}
+
+}  // namespace
+}  // namespace blixard::api

@@ -1,0 +1,162 @@
+// The server at its limits, over loopback. The node is a transport whose handler answers every
+// question with a key of a megabyte, or never.
+#include "runtime/api/server.hpp"
+
+#include <arpa/inet.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <chrono>
+#include <set>
+#include <thread>
+
+#include "messages/cluster.pb.h"
+#include "messages/proto.hpp"
+#include "runtime/net/transport.hpp"
+
+namespace blixard::api {
+namespace {
+
+class visitor {
+ public:
+  explicit visitor(const net::address& to, std::string_view says = {})
+      : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
+    const timeval patience{60, 0};
+    ::setsockopt(fd_.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    const sockaddr_in where{AF_INET, htons(to.port()), {htonl(INADDR_LOOPBACK)}};
+    EXPECT_EQ(::connect(fd_.get(), reinterpret_cast<const sockaddr*>(&where), sizeof where), 0);
+    send(says);
+  }
+  void send(std::string_view bytes) const {
+    (void)::send(fd_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+  }
+  /// Of the next answer, of which no more is read; "end" where the server closes instead.
+  [[nodiscard]] std::string status() const {
+    std::array<char, 12> line{};
+    const auto n = ::recv(fd_.get(), line.data(), line.size(), MSG_WAITALL);
+    return n == 12 ? std::string(line.data() + 9, 3) : n < 0 && errno == EAGAIN ? "silence" : "end";
+  }
+
+ private:
+  unique_fd fd_;
+};
+
+class running_server : public ::testing::Test, public net::transport_handler {
+ protected:
+  void start(const server_limits& limits) {
+    server_options options{.bind = net::address::loopback(0), .limits = limits};
+    options.limits.tick_ms = 10;
+    http = server::open(std::move(options), loop, io).value();
+    http->start();
+    io_thread = std::thread([this] { loop.run(); });
+  }
+  void TearDown() override {
+    http->stop();
+    loop.stop();
+    io_thread.join();
+    EXPECT_EQ(gone.load(), guests.size()) << "the node keeps nothing of who has left";
+  }
+
+  void on_frames(const net::connection_info& from, std::span<const frame_ptr> frames) override {
+    guests.insert(from.id);
+    ++asked;
+    pb::Query q;
+    if (!parse(q, frames[0]->body()) || !q.has_kv_get()) return;
+    pb::Answer a;
+    a.mutable_kv()->set_value(std::string(limits::MiB, 'x'));
+    const frame_header head{.kind = frame_kind::answer, .request = frames[0]->header().request};
+    EXPECT_TRUE(io.send(from.id, frame::make(head, to_slice(a))));
+  }
+  void on_disconnected(const net::connection_info& /*who*/, net::close_reason /*why*/) override {
+    ++gone;
+  }
+
+  template <class Count>
+  static bool reaches(const Count& count, std::size_t wanted) {
+    for (int i = 0; i < 60'000 && count < wanted; ++i)
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    return count >= wanted;
+  }
+  [[nodiscard]] visitor visit(std::string_view says = {}) const {
+    return visitor(http->address(), says);
+  }
+
+  static constexpr std::string_view unanswered = "GET /v1/vm/list?timeout=600 HTTP/1.1\r\n\r\n";
+  static constexpr std::string_view answered = "GET /v1/kv/get?key=k HTTP/1.1\r\n\r\n";
+  static constexpr std::string_view post =
+      "POST /v1/kv/put HTTP/1.1\r\nContent-Type: application/json\r\n";
+
+  routing::buffer_pool pool;
+  std::unique_ptr<server> http;
+  net::loop loop;
+  net::transport io{loop, pool, *this, {.self = node_id{1}}};
+  std::thread io_thread;
+  std::set<connection_id> guests;
+  std::atomic<std::size_t> asked{0};
+  std::atomic<std::size_t> gone{0};
+};
+
+TEST_F(running_server, ends_what_is_silent_or_comes_too_slowly) {
+  start({.head_ms = 200, .body_ms = 200, .idle_ms = 200});
+  const auto silent = visit();
+  const auto half_head = visit("GET /v1/vm");
+  const auto half_body = visit(std::string(post) + "Content-Length: 9\r\n\r\n{");
+  EXPECT_EQ(silent.status(), "end");
+  EXPECT_EQ(half_head.status(), "408");
+  EXPECT_EQ(half_body.status(), "408");
+}
+
+TEST_F(running_server, refuses_a_body_by_its_length_by_its_chunks_and_beside_too_many_others) {
+  start({.body_max_bytes = 200'000, .bodies_max_bytes = 250'000});
+  const auto head = [](const std::string& more) { return std::string(post) + more + "\r\n\r\n"; };
+  EXPECT_EQ(visit(head("Expect: 100-continue\r\nContent-Length: 200001")).status(), "413");
+  EXPECT_EQ(visit(head("Expect: 100-continue\r\nContent-Length: 200000")).status(), "100");
+  EXPECT_EQ(
+      visit(head("Transfer-Encoding: chunked") + "fffff\r\n" + std::string(200'001, ' ')).status(),
+      "413");
+  const auto most = head("Content-Length: 200000") + std::string(199'999, ' ');
+  const std::array both{visit(most), visit(most)};
+  ASSERT_TRUE(reaches(http->counters().dropped, 1));
+  for (const auto& one : both) one.send(" ");
+  EXPECT_THAT((std::array{both[0].status(), both[1].status()}),
+              ::testing::UnorderedElementsAre("400", "429"));
+}
+
+TEST_F(running_server, makes_room_at_the_cost_of_who_asks_nothing_and_keeps_some_from_streams) {
+  start({.connections_max = 4});
+  constexpr std::string_view stream =
+      "GET /v1/vm/console?name=a HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+      "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n";
+  const std::array streams{visit(stream), visit(stream), visit(stream)};
+  ASSERT_TRUE(reaches(asked, 3));
+  EXPECT_EQ(visit(stream).status(), "429");
+  const auto idle = visit();
+  const auto busy = visit(unanswered);
+  EXPECT_EQ(idle.status(), "end");
+  ASSERT_TRUE(reaches(asked, 4));
+  EXPECT_EQ(visit(answered).status(), "end");
+}
+
+TEST_F(running_server, drops_who_does_not_take_answers_and_serves_the_others) {
+  start({.answers_max_bytes = 2 * limits::MiB});
+  std::string many;
+  for (int i = 0; i < 100; ++i) many += answered;
+  std::vector<visitor> deaf;
+  deaf.reserve(8);
+  for (int i = 0; i < 8; ++i) deaf.push_back(visit(many));
+  ASSERT_TRUE(reaches(http->counters().dropped, 7));
+  EXPECT_LT(asked, 100U) << "the next request waits until the answer before is taken";
+  EXPECT_EQ(visit(answered).status(), "200");
+}
+
+TEST_F(running_server, answers_by_itself_when_the_node_does_not_and_forgets_who_has_left) {
+  start({.answer_ms = 200});
+  EXPECT_EQ(visit("GET /v1/vm/list?timeout=0.01 HTTP/1.1\r\n\r\n").status(), "504");
+  (void)visit(unanswered);
+  EXPECT_TRUE(reaches(gone, 2));
+}
+
+}  // namespace
+}  // namespace blixard::api

@@ -1,0 +1,266 @@
+// Requests from their head to their answer, with a node and a client that the test plays.
+#include "runtime/api/service.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "messages/proto.hpp"
+#include "runtime/api/answers.hpp"
+#include "runtime/api/caller.hpp"
+#include "tests/unit/shell/scripted_port.hpp"
+
+namespace blixard::api {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::Not;
+using header_list = std::vector<std::pair<std::string_view, std::string_view>>;
+
+struct played_client final : client_end {
+  void answer(const http_answer& whole) override { answered = whole; }
+  void open_stream(const http_answer& head) override { answered = head; }
+  void write(std::string_view bytes) override { out += bytes; }
+  void end_stream() override { has_ended = true; }
+  [[nodiscard]] std::size_t unsent() const override { return out.size(); }
+  [[nodiscard]] std::string& received() override { return in; }
+  void wake_at(std::uint64_t /*mono_ms*/) override {}
+  [[nodiscard]] repl::task_clock now() const override { return {now_ms, 77}; }
+
+  http_answer answered{.status = 0};
+  std::string in;
+  std::string out;
+  bool has_ended = false;
+  std::uint64_t now_ms = 1000;
+};
+
+class served : public ::testing::Test {
+ protected:
+  /// The status, where it is answered at once; else 0.
+  int ask(std::string_view target, std::string_view body = {}, header_list headers = {}) {
+    work.reset();
+    client.answered.status = 0;
+    headers.emplace_back("Content-Type", "application/json; charset=utf-8");
+    const auto mark = std::min(target.find('?'), target.size());
+    const http_request request{.method = body.empty() ? "GET" : "POST",
+                               .path = target.substr(0, mark),
+                               .query = target.substr(std::min(mark + 1, target.size())),
+                               .headers = std::move(headers)};
+    auto begun = api.admit(request, certificate).and_then([&](service::admitted a) {
+      return api.begin(
+          request, std::move(a), body,
+          [&](const auto& as) -> repl::port& {
+            shown = as;
+            return node;
+          },
+          client);
+    });
+    if (!begun) return (client.answered = begun.error()).status;
+    work = std::move(*begun);
+    work->turn();
+    return client.answered.status;
+  }
+
+  [[nodiscard]] pb::Query question() const {
+    pb::Query out;
+    EXPECT_TRUE(parse(out, node.calls.at(0).what.body));
+    return out;
+  }
+
+  void node_has_events(const std::vector<std::uint64_t>& indexes, std::uint64_t next,
+                       std::uint64_t kept_from = 0) {
+    pb::Answer a;
+    a.set_node(1);
+    a.mutable_events()->set_next(next);
+    a.mutable_events()->set_kept_from(kept_from);
+    for (const auto index : indexes) a.mutable_events()->add_items()->set_index(index);
+    node.answer(0, a);
+  }
+
+  void turn_later() {
+    client.now_ms += 1000;
+    work->turn();
+  }
+
+  static std::string word_with(char secret) {
+    return net::word{.authority = std::string(16, 'a'),
+                     .secret = std::string(16, secret),
+                     .addresses = {{"127.0.0.1", 7001}}}
+        .text();
+  }
+
+  service api{page_files({}, {}), "1", [] { return node_id{2}; }};
+  shell::test::scripted_port node;
+  played_client client;
+  std::optional<net::proof> certificate;  // nothing: without TLS
+  std::optional<net::proof> shown;
+  std::unique_ptr<exchange> work;
+};
+
+TEST(status, says_whether_it_may_have_happened_and_when_to_come_again) {
+  for (int i = 1; i < errc_count; ++i) {
+    const auto code = static_cast<errc>(i);
+    EXPECT_EQ(outcome_of(code) == outcome::info, status_of(code) == 500 || status_of(code) == 504);
+  }
+  const auto busy = failure({errc::overloaded, "busy", "", 1001});
+  EXPECT_EQ(busy.status, 429);
+  EXPECT_THAT(busy.headers, HasSubstr("Retry-After: 2\r\n"));
+}
+
+TEST_F(served, with_tls_the_node_hears_only_of_who_has_shown_something) {
+  certificate = net::proof{};
+  EXPECT_EQ(ask("/v1/vm/list"), 401);
+  EXPECT_EQ(ask("/v1/no/such"), 401);
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", "__Host-blixard="}}), 401);
+  EXPECT_TRUE(node.calls.empty());
+  const auto bearer = "bearer " + word_with('b');
+  const auto cookie = "a=b; __Host-blixard=" + word_with('c');
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}}), 0);
+  EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'c')));
+  EXPECT_EQ(ask("/v1/vm/list", {}, {{"Cookie", cookie}, {"Authorization", bearer}}), 0);
+  EXPECT_EQ(shown.value().token, net::hash_of_secret(std::string(16, 'b')));
+}
+
+TEST_F(served, a_login_gives_a_cookie_only_for_a_token_that_the_node_takes) {
+  certificate = net::proof{};
+  const auto body = R"({"token":")" + word_with('t') + "\"}";
+  ASSERT_EQ(ask("/v1/login", body), 0);
+  node.fail(0, errc::unauthenticated);
+  EXPECT_THAT(client.answered.headers, Not(HasSubstr("Cookie")));
+  ASSERT_EQ(ask("/v1/login", body), 0);
+  node.answer(0, {});
+  EXPECT_THAT(client.answered.headers, HasSubstr("Set-Cookie: __Host-blixard=" + word_with('t')));
+}
+
+TEST(origin, must_be_the_host_and_without_tls_that_must_be_this_machine) {
+  const auto is_foreign = [](header_list headers, bool has_tls) {
+    headers.emplace_back("Host", "a:7080");
+    return why_foreign({.headers = std::move(headers)}, has_tls).has_value();
+  };
+  EXPECT_FALSE(is_foreign({}, true));
+  EXPECT_FALSE(is_foreign({{"Origin", "https://a:7080"}, {"Sec-Fetch-Site", "same-origin"}}, true));
+  EXPECT_FALSE(is_foreign({{"Origin", "http://a:7080"}}, false));
+  for (const auto* other : {"http://a:7080", "https://a:7081", "https://a:7080.b", "null", ""})
+    EXPECT_TRUE(is_foreign({{"Origin", other}}, true)) << other;
+  EXPECT_TRUE(is_foreign({{"Sec-Fetch-Site", "same-site"}}, true));
+  for (const auto* host : {"localhost", "localhost:1", "127.0.0.2:7080", "[::1]", "[::1]:7080"})
+    EXPECT_FALSE(why_not_this_host({.headers = {{"Host", host}}})) << host;
+  for (const auto* host : {"", "localhost.a", "127.0.0.1.a:7080", "10.0.0.1", "a:127.0.0.1"})
+    EXPECT_TRUE(why_not_this_host({.headers = {{"Host", host}}})) << host;
+}
+
+TEST_F(served, a_key_is_a_session_of_the_cluster_that_belongs_to_its_token) {
+  certificate = net::proof{};
+  const auto session_with = [&](char secret, std::string_view key) {
+    const auto bearer = "Bearer " + word_with(secret);
+    EXPECT_EQ(ask("/v1/vm/stop", R"({"name":"a"})",
+                  {{"Authorization", bearer}, {"Idempotency-Key", key}}),
+              0);
+    return node.calls.at(0).command().client();
+  };
+  EXPECT_EQ(session_with('a', "k"), session_with('a', "k"));
+  EXPECT_NE(session_with('a', "k"), session_with('a', "l"));
+  EXPECT_NE(session_with('a', "k"), session_with('b', "k"));
+}
+
+TEST_F(served, a_key_of_this_node_is_free_after_a_passing_refusal_and_not_after_a_lost_client) {
+  const auto snapshot = [&] {
+    return ask("/v1/cluster/snapshot", "{}", {{"Idempotency-Key", "k"}});
+  };
+  ASSERT_EQ(snapshot(), 0);
+  node.fail(0, errc::no_leader);
+  ASSERT_EQ(snapshot(), 0);
+  auto first = std::move(work);
+  EXPECT_EQ(snapshot(), 409);
+  first.reset();
+  EXPECT_EQ(snapshot(), 504);
+  EXPECT_TRUE(node.calls.empty());
+}
+
+TEST(kept_answers, the_oldest_go_beyond_their_number_and_their_bytes) {
+  kept_answers kept;
+  const auto keep = [&](std::size_t key, std::size_t bytes) {
+    ASSERT_FALSE(kept.begin(std::to_string(key), "r"));
+    kept.end(std::to_string(key), http_answer{.body = std::string(bytes, 'x')});
+  };
+  for (std::size_t key = 0; key <= kept_answers::answers_max; ++key) keep(key, 1);
+  EXPECT_EQ(kept.begin("1", "r").value().body, "x");
+  EXPECT_FALSE(kept.begin("0", "r"));
+  keep(5000, kept_answers::bytes_max + 1);
+  EXPECT_EQ(kept.begin("5000", "r").value().status, 200);
+  EXPECT_FALSE(kept.begin("1024", "r"));
+}
+
+TEST_F(served, a_dry_run_sends_nothing_but_questions) {
+  ASSERT_EQ(ask("/v1/vm/delete", R"({"name":["a","b"],"dry_run":true,"wait":"deleted"})"), 0);
+  for (const auto* name : {"a", "b"}) {
+    pb::Command tried;
+    ASSERT_TRUE(tried.ParseFromString(question().trial()));
+    EXPECT_EQ(tried.vm_action().name(), name);
+    EXPECT_EQ(node.calls[0].what.kind, frame_kind::query);
+    node.answer(0, {});
+  }
+  EXPECT_EQ(client.answered.status, 200);
+  EXPECT_TRUE(node.calls.empty());
+}
+
+TEST_F(served, only_the_last_event_of_an_entry_has_an_id_and_a_slow_reader_gets_one_page) {
+  ASSERT_EQ(ask("/v1/event/follow?after=3", {}, {{"Last-Event-ID", "5"}}), 0);
+  EXPECT_EQ(question().event_list().after(), 5U);
+  node_has_events({6, 6}, 9);
+  EXPECT_THAT(client.out, ::testing::MatchesRegex(
+                              "event: event\ndata: [^\n]*\n\nevent: event\nid: 6\ndata: [^\n]*\n\n"
+                              "event: pulse\nid: 9\n"
+                              "data: .\"index\":9,\"node\":1,\"leader\":2,\"time_ms\":77.\n\n"));
+  turn_later();
+  EXPECT_TRUE(node.calls.empty());
+  client.out.clear();
+  turn_later();
+  EXPECT_EQ(question().event_list().after(), 9U);
+  EXPECT_EQ(node.calls[0].what.kind, frame_kind::local);
+  node_has_events({}, 9, 500);
+  EXPECT_THAT(client.out, HasSubstr("event: failure\n"));
+  EXPECT_TRUE(client.has_ended);
+}
+
+TEST_F(served, who_has_slept_longer_than_events_are_kept_is_told_so) {
+  ASSERT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "5"}}), 0);
+  node_has_events({500}, 500, 500);
+  EXPECT_EQ(client.answered.status, 410);
+  EXPECT_EQ(ask("/v1/event/follow", {}, {{"Last-Event-ID", "x"}}), 400);
+}
+
+TEST_F(served, a_console_that_is_not_read_costs_one_piece_and_hears_what_it_has_missed) {
+  ASSERT_EQ(ask("/v1/vm/console?name=web", {},
+                {{"Connection", "Upgrade"},
+                 {"Upgrade", "websocket"},
+                 {"Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="},
+                 {"Sec-WebSocket-Version", "13"}}),
+            0);
+  node.answer(0, {});
+  EXPECT_EQ(client.answered.status, 101);
+  const auto prints = [&](std::uint64_t offset) {
+    client.out.clear();
+    turn_later();
+    pb::Answer a;
+    a.set_node(1);
+    a.mutable_console()->set_offset(offset);
+    a.mutable_console()->set_data(std::string(70'000, 'x'));
+    node.answer(0, a);
+  };
+  prints(0);
+  const auto held = client.out.size();
+  client.in = "\x89\x80mask";  // a ping
+  turn_later();
+  EXPECT_TRUE(node.calls.empty());
+  EXPECT_EQ(client.out.size(), held);
+  prints(74'096);
+  EXPECT_THAT(client.out, HasSubstr("\"skipped\":4096"));
+  client.out.clear();
+  client.in = "\x82\x01x";  // not masked
+  turn_later();
+  EXPECT_EQ(client.out, "\x88\x02\x03\xea");
+  EXPECT_TRUE(client.has_ended);
+}
+
+}  // namespace
+}  // namespace blixard::api
