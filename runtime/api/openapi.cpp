@@ -106,6 +106,7 @@ json operation_of(const route& r, const result_schemas& results) {
   json out{{"operationId", id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "follow the events as they come" : r.spec->summary}};
+  if (!follows) out["x-usage"] = repl::usage_of(*r.spec);
   out["parameters"] =
       r.reads ? parameters_of(r) : json::array({reference_to("parameters/IdempotencyKey")});
   if (!r.reads) out["requestBody"] = body_of(r.members);
