@@ -1,0 +1,35 @@
+// What can be done to a host. Before a drain, the code that places VMs says what would come of it.
+import { asked } from '../data/asked.js';
+import { fullName, hostName } from '../data/cluster.js';
+import { fateText, forecastText } from '../data/needs.js';
+import { h } from '../lib/view.js';
+import { openForm } from '../parts/form.js';
+import { prose } from '../parts/prose.js';
+import { runNow, sayDone } from '../parts/run.js';
+
+const NAMED_MAX = 6;
+
+export const tell = (verb, host) => runNow(`node ${verb}`, [{ node: host.name }], `${host.name}: ${verb}ed`);
+
+export const invite = () => openForm('node invite', { title: 'Add a host', button: 'Invite', first: [] });
+
+export const drain = host => openForm('node drain', {
+  title: `Drain ${host.name}?`,
+  text: 'Its VMs are shut down and start again on other hosts. It takes no new ones.',
+  button: 'Drain',
+  targets: [{ node: host.name }],
+  first: [],
+  preview: () => forecast(asked('cluster plan', { drain: host.id })),
+  done: (_, line) => sayDone(`${host.name}: the drain has begun`, line),
+});
+
+function forecast({ value, failure }) {
+  if (!value) return h('div.notice.idle', h('p', failure ? prose(failure.message) : 'Asking what would happen…'));
+  const more = value.vms.length > NAMED_MAX;
+  return h('div.notice', { class: value.ok ? 'good' : 'warn' },
+    h('h3', forecastText(value)),
+    value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, NAMED_MAX).map(vm => h('div',
+      h('dt', fullName(vm)),
+      h('dd', vm.to ? `to ${hostName(vm.to)}` : prose([fateText(vm.fate), vm.note].filter(Boolean).join(': '))))),
+    more && h('div', h('dt', '…'))));
+}

@@ -1,0 +1,109 @@
+// What else can be done to one VM: its settings, its host, its guest, its disks and snapshots.
+import { fullName, hostName, reference } from '../data/cluster.js';
+import { now } from '../data/live.js';
+import { sizeFlag } from '../lib/format.js';
+import { quoted } from '../lib/shell.js';
+import { h } from '../lib/view.js';
+import { openDialog } from '../parts/dialog.js';
+import { openForm } from '../parts/form.js';
+import { commandBox } from '../parts/prose.js';
+import { sayDone } from '../parts/run.js';
+import { openCreate } from './create.js';
+
+const tenantOf = ({ tenant }) => tenant === 'default' ? {} : { tenant };
+
+export const edit = vm => openForm('vm set', {
+  title: `Change ${fullName(vm)}`,
+  text: 'What you leave empty stays as it is. Some changes wait for the next start.',
+  button: 'Change',
+  targets: [reference(vm)],
+  without: ['tenant'],
+  first: ['vcpus', 'memory', 'label', 'no_label', 'node', ...vm.placement.require.length ? ['no_require'] : ['restart'],
+    ...vm.placement.anti_affinity ? ['max_per_node', 'no_anti_affinity'] : []],
+  current: {
+    vcpus: vm.vcpus,
+    memory: sizeFlag(vm.memory_bytes),
+    disk: vm.disk_bytes ? sizeFlag(vm.disk_bytes) : '',
+    node: hostName(vm.placement.node) || 'any',
+    strategy: vm.placement.strategy,
+    anti_affinity: vm.placement.anti_affinity,
+    max_per_node: vm.placement.max_per_node,
+    priority: vm.priority,
+    restart: vm.restart.when,
+    restarts: vm.restart.max_restarts,
+    backoff: vm.restart.backoff_seconds,
+    stop_timeout: vm.stop_timeout_seconds,
+    command: vm.command.map(quoted).join(' '),
+  },
+  done: (_, line) => sayDone(`${fullName(vm)}: changed`, line),
+});
+
+/** The form of a command about that VM, which it calls `member`. */
+const about = (vm, name, title, member = 'name', values = {}) => openForm(name, {
+  title: `${title}: ${fullName(vm)}`,
+  targets: [reference(vm, member)],
+  without: ['tenant', 'label'],
+  values,
+});
+
+export const attach = vm => about(vm, 'disk attach', 'Attach a disk', 'vm');
+
+export function takeSnapshot(vm) {
+  const minute = new Date(now()).toISOString().slice(0, 16).replace('T', '-').replace(':', '');
+  about(vm, 'snapshot create', 'Take a snapshot', 'vm', { snapshot: `${vm.name}@${minute}` });
+}
+
+/** The browser cannot hand the node a file of the user's machine. */
+function inShell(vm, title, words) {
+  const line = ['blixard', words, ...Object.values(tenantOf(vm)).flatMap(tenant => ['--tenant', tenant])].join(' ');
+  openDialog(title, () => h('div.scrolls',
+    h('p.quiet', 'This command works with files of your machine. Run it in a shell there.'), commandBox(line)));
+}
+
+/** The items of a VM's menu. */
+export function moreFor(vm) {
+  const form = (title, name) => ({ title, note: name, run: () => about(vm, name, title) });
+  const shell = (title, note, args) => ({ title, note, run: () => inShell(vm, title, `${note} ${args}`) });
+  const ofGuest = [
+    form('Run a command', 'vm exec'),
+    shell('Copy a file', 'vm copy', `FILE ${vm.name}:/tmp/`),
+    { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
+    { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
+    shell('Back up', 'backup create', `${vm.name} ${vm.name}.qcow2`),
+  ];
+  return [
+    form('Move to another host', 'vm move'),
+    { title: 'Create one like it', note: 'vm create', run: () => openCreate({ like: vm.name, ...tenantOf(vm) }) },
+    ...vm.backend === 'process' ? [] : ofGuest,
+    ...vm.phase === 'running' ? [] : [form('Start with options', 'vm start')],
+    form('Explain', 'vm explain'),
+    form('Read its log', 'vm logs'),
+  ];
+}
+
+export function forDisk(vm, disk) {
+  const name = disk.name || vm.name;
+  const form = (title, command) => ({
+    title,
+    note: command,
+    run: () => about({ tenant: vm.tenant, name }, command, title, 'disk'),
+  });
+  return [form('Make larger', 'disk set'), form('Compare its copies', 'disk verify'), form('Detach', 'disk detach')];
+}
+
+export function forSnapshot(vm, snapshot) {
+  const form = (title, command, target) => ({
+    title,
+    note: command,
+    danger: true,
+    run: () => openForm(command, {
+      title: `${title} ${snapshot.name}?`, button: title, danger: true, targets: [target], without: ['tenant'],
+    }),
+  });
+  const clone = () => openCreate({ image: snapshot.name, ...tenantOf(vm) });
+  return [
+    { title: 'Create a VM from it', note: 'vm create', run: clone },
+    form('Restore', 'snapshot restore', { ...reference(vm, 'vm'), snapshot: snapshot.name }),
+    form('Delete', 'snapshot delete', { snapshot: snapshot.name, ...tenantOf(vm) }),
+  ];
+}

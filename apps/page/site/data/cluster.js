@@ -1,0 +1,67 @@
+// What every screen needs: all VMs, all hosts, the cluster's status, the tasks. Each is null until its first answer.
+import { natural } from '../lib/format.js';
+import { read } from './api.js';
+import { asked, isPassing } from './asked.js';
+
+const VM_FIELDS = 'id,name,tenant,desired,phase,phase_ms,node,reason,vcpus,memory_bytes,labels,nics,disks,health';
+const PAGES_MAX = 5;
+
+async function allPages(command, values) {
+  let page = await read(command, values);
+  let all = page.vms;
+  for (let pages = 1; page.truncated && pages < PAGES_MAX; pages++) {
+    page = await read(command, { ...values, after: page.next });
+    all = all.concat(page.vms);
+  }
+  return { vms: all.sort((a, b) => natural(fullName(a), fullName(b))), truncated: page.truncated };
+}
+
+const vmList = () => asked('vm list', { fields: VM_FIELDS }, { get: allPages });
+const nodeList = () => asked('node list', {}, { everyMs: 10000 });
+
+export const vms = () => vmList().value?.vms ?? null;
+export const hasMoreVms = () => Boolean(vmList().value?.truncated);
+export const status = () => asked('cluster status', {}, { everyMs: 5000 }).value;
+export const tasks = () => asked('task list', { limit: 200 }, { everyMs: 3000 }).value?.tasks ?? null;
+
+/** Why the list of VMs is not up to date, though the node answers; or null. */
+export const listFailure = () => isPassing(vmList()) || !vms() ? vmList().failure : null;
+
+/** With the words of the command line's tables for `state`, and what `cluster status` says of each. */
+export function hosts() {
+  const nodes = nodeList().value?.nodes;
+  if (!nodes) return null;
+  const members = new Map(status()?.nodes.map(member => [member.id, member]));
+  const forecasts = new Map(status()?.one_host?.nodes.map(forecast => [forecast.node, forecast]));
+  return nodes.filter(node => node.state !== 'left').map(node => {
+    const member = members.get(node.id);
+    const state = member?.state || node.state;
+    const word = state === 'draining' ? 'leaving' : state === 'cordoned' && node.draining ? 'draining' : state;
+    return { ...node, name: hostName(node.id), state: word, member, ifItFailed: forecasts.get(node.id) };
+  });
+}
+
+let named = { nodes: null, names: new Map() };
+
+function names() {
+  const nodes = nodeList().value?.nodes;
+  if (nodes !== named.nodes) named = { nodes, names: new Map(nodes?.map(node => [node.id, node.name])) };
+  return named.names;
+}
+
+export const hostName = id => id ? names().get(id) || `node-${id}` : '';
+
+/** The node's sentences call hosts by their numbers, people by their names. Commands in them stay as they are. */
+export const withHostNames = text => text.replace(/`[^`]*`|\bnodes? (\d+(?:(?:, | and | or )\d+(?! ?\w))*)\b/g,
+  (all, ids) => ids && names().has(parseInt(ids)) ? ids.replace(/\d+/g, id => hostName(Number(id))) : all);
+
+export const fullName = ({ tenant, name }) => tenant && tenant !== 'default' ? `${tenant}/${name}` : name;
+
+/** The members of a request that name this VM. */
+export const reference = ({ tenant, name }, member = 'name') =>
+  ({ [member]: name, ...tenant && tenant !== 'default' && { tenant } });
+
+/** Its phase, unless it runs and fails its health check. */
+export const vmState = vm => vm.phase === 'running' && vm.health?.state === 'unwell' ? 'unwell' : vm.phase;
+
+export const vmReason = vm => withHostNames(vm.reason || (vm.health?.reason ?? ''));

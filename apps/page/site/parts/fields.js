@@ -1,0 +1,68 @@
+// One argument or flag of a command as a field of a form, and what was typed there as a member of the request.
+import { asked } from '../data/asked.js';
+import { hosts, vms } from '../data/cluster.js';
+import { capital } from '../lib/format.js';
+import { split } from '../lib/shell.js';
+import { h } from '../lib/view.js';
+
+const SUGGESTIONS_MAX = 200;
+const LONG = ['command', 'append', 'url', 'value'];
+const SPELLING = { vcpus: 'vCPUs', vm: 'VM', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT' };
+
+const labelOf = ({ name }) => name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capital(word))).join(' ');
+
+const usageOf = ({ flag, word, repeated }) => `${flag} ${word}${repeated ? ' …' : ''}`;
+
+/** Undefined for a field that was left empty. What can be repeated is typed with blanks between, as in a shell. */
+export function valueOf(field, typed) {
+  if (field.isSwitch) return typed || undefined;
+  if (!typed?.trim()) return undefined;
+  if (field.isFile) return field.repeated ? [typed] : typed;
+  return field.repeated ? split(typed) : typed.trim();
+}
+
+/** The names of what exists. */
+function suggestions({ name }) {
+  const listed = (command, key) => asked(command, { fields: 'name' }).value?.[key].map(item => item.name);
+  if (['node', 'to', 'fail', 'drain'].includes(name)) return hosts()?.map(host => host.name);
+  if (['vm', 'like'].includes(name)) return vms()?.map(vm => vm.name);
+  if (name === 'tenant') return [...new Set(vms()?.map(vm => vm.tenant))];
+  if (name === 'image') return listed('image list', 'images');
+  return name === 'network' ? listed('network list', 'networks') : null;
+}
+
+/** `standard` is what holds if the field stays empty. */
+export function fieldView(field, typed, standard, autofocus) {
+  const id = `field-${field.name}`;
+  const help = h('small', { id: `${id}-help` }, capital(field.help));
+  const common = { id, autofocus, 'aria-describedby': `${id}-help` };
+  if (field.isSwitch) {
+    const onchange = ({ target }) => { typed[field.name] = target.checked; };
+    return h('label.switch', { key: field.name },
+      h('input', { ...common, type: 'checkbox', checked: Boolean(typed[field.name]), onchange }),
+      h('span', h('div', labelOf(field)), help));
+  }
+  const props = {
+    ...common,
+    required: field.required,
+    value: typed[field.name] ?? '',
+    oninput: ({ target }) => { typed[field.name] = target.value; },
+  };
+  return h('div.field', { key: field.name, class: (field.isFile || LONG.includes(field.name)) && 'wide' },
+    h('p', h('label', { for: id }, labelOf(field)), field.flag && h('code', usageOf(field))),
+    control(field, props, standard), help);
+}
+
+function control(field, props, standard) {
+  if (field.choices && !field.repeated) {
+    return h('select', props, h('option', { value: '' }, standard && `(${standard})`),
+      field.choices.map(choice => h('option', choice)));
+  }
+  const text = { ...props, autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' };
+  if (field.isFile) return h('textarea', { ...text, rows: 2, placeholder: 'Paste the text of the file' });
+  const names = field.choices ?? suggestions(field);
+  return [
+    h('input', { ...text, placeholder: standard, list: names && `${props.id}-list` }),
+    names && h('datalist', { id: `${props.id}-list` }, names.slice(0, SUGGESTIONS_MAX).map(name => h('option', name))),
+  ];
+}

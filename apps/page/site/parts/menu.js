@@ -1,0 +1,42 @@
+// A button that opens a list of actions. Arrows move in it; Esc and a click elsewhere close it.
+import { h } from '../lib/view.js';
+import { icon } from './icons.js';
+
+/** @param {{title: string, run: () => void, danger?: boolean, disabled?: boolean, note?: string}[]} items */
+export function menu(title, items) {
+  return h('details.menu', { onkeydown, onfocusout: closeIfLeft },
+    h('summary', title, icon('down')),
+    h('div', { onmousedown: event => event.preventDefault() }, items.map(item => h('button.plain', {
+      key: item.title,
+      class: item.danger && 'danger',
+      disabled: item.disabled,
+      onclick: event => {
+        close(event.target.closest('details'));
+        item.run();
+      },
+    }, h('span', item.title), item.note && h('code', item.note)))));
+}
+
+function close(details) {
+  details.open = false;
+  details.querySelector('summary').focus();
+}
+
+function closeIfLeft({ currentTarget, relatedTarget }) {
+  if (!currentTarget.contains(relatedTarget)) currentTarget.open = false;
+}
+
+function onkeydown(event) {
+  const details = event.currentTarget;
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  if (step) {
+    details.open = true;
+    const stops = [...details.querySelectorAll('summary, button:enabled')];
+    stops.at((stops.indexOf(event.target) + step) % stops.length).focus();
+  } else if (event.key === 'Escape' && details.open) {
+    close(details);
+  } else {
+    return;
+  }
+  event.preventDefault();
+}

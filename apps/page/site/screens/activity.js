@@ -1,0 +1,50 @@
+// What is going on, who did what, and what can still be taken back.
+import { undelete } from '../actions/vms.js';
+import { asked } from '../data/asked.js';
+import { fullName, tasks } from '../data/cluster.js';
+import { clock, count } from '../lib/format.js';
+import { here, refine, vmLink } from '../lib/route.js';
+import { h } from '../lib/view.js';
+import { changeButton } from '../parts/buttons.js';
+import { eventList, linesOfEvents } from '../parts/events.js';
+import { card, nothing } from '../parts/marks.js';
+import { refusal } from '../parts/refusal.js';
+import { taskList } from '../parts/tasks.js';
+
+const EVENTS_MAX = 3000;
+const LINES_MAX = 200;
+const DELETED_MAX = 10;
+const FILTERS = { '': ['All', {}], refused: ['Refused', { failed: true }], hosts: ['Hosts', { kind: 'node' }] };
+
+export function activity() {
+  const underWay = tasks() ?? [];
+  const deleted = asked('trash list', { limit: 1000 }).value?.vms ?? [];
+  return {
+    title: 'Activity',
+    content: [
+      h('header.title', h('h1', underWay.length ? `${count(underWay.length, 'task is', 'tasks are')} under way`
+        : 'Nothing is under way')),
+      underWay.length > 0 && card('Under way', null, taskList(underWay)),
+      deleted.length > 0 && trash(deleted),
+      events(),
+    ],
+  };
+}
+
+const trash = deleted => card('Deleted VMs that can be taken back',
+  deleted.length > DELETED_MAX && h('small', `the last ${DELETED_MAX}`),
+  h('ul.things', deleted.toSorted((a, b) => b.deleted_ms - a.deleted_ms).slice(0, DELETED_MAX).map(vm => h('li',
+    h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ', h('small', `deleted ${clock(vm.deleted_ms)}`)),
+    changeButton('Undelete', () => undelete(vm), 'small')))));
+
+function events() {
+  const only = Object.hasOwn(FILTERS, here().query.only) ? here().query.only : '';
+  const { value, failure } = asked('event list', { n: EVENTS_MAX, ...FILTERS[only][1] });
+  const lines = value ? linesOfEvents(value) : [];
+  const choices = Object.entries(FILTERS).map(([key, [title]]) =>
+    h('button.plain.small', { 'aria-pressed': key === only, onclick: () => refine({ only: key }) }, title));
+  return card('Events', choices,
+    value ? eventList(lines.slice(0, LINES_MAX)) : failure && refusal(failure),
+    (lines.length > LINES_MAX || value?.events.length >= EVENTS_MAX) &&
+      nothing('These are the last ones. ', h('code', 'blixard event list'), ' has all that are kept.'));
+}

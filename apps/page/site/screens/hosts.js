@@ -1,0 +1,68 @@
+// Is there room, who leads, and may I drain this host?
+import { drain, invite, tell } from '../actions/hosts.js';
+import { asked } from '../data/asked.js';
+import { hosts, tasks, vms } from '../data/cluster.js';
+import { live } from '../data/live.js';
+import { forecastText } from '../data/needs.js';
+import { count, size, sizeOf } from '../lib/format.js';
+import { link } from '../lib/route.js';
+import { h } from '../lib/view.js';
+import { changeButton } from '../parts/buttons.js';
+import { card, labelTexts, meter, pairs, state } from '../parts/marks.js';
+import { prose } from '../parts/prose.js';
+import { taskList } from '../parts/tasks.js';
+import { room } from './overview.js';
+
+export function hostList() {
+  const all = hosts();
+  const ready = all.filter(host => host.state === 'ready').length;
+  const { memory, vcpus } = room(all);
+  const drains = tasks()?.filter(task => task.kind === 'drain') ?? [];
+  const used = new Map(asked('node top', {}, { everyMs: 5000 }).value?.nodes.map(node => [node.node, node]));
+  const vmsOn = new Map();
+  for (const { node } of vms()) vmsOn.set(node, (vmsOn.get(node) ?? 0) + 1);
+  return {
+    title: 'Hosts',
+    content: [
+      h('header.title',
+        h('div',
+          h('h1', `${ready === all.length ? '' : `${ready} of `}${count(all.length, 'host')} ready`),
+          h('p.standing.quiet', `There is room for ${size(memory)} of memory and ${count(vcpus, 'vCPU')}.`)),
+        changeButton('Add a host', invite)),
+      drains.length > 0 && card('Under way', null, taskList(drains)),
+      h('div.host-cards', all.map(host => hostCard(host, vmsOn.get(host.id) ?? 0, used.get(host.id)))),
+    ],
+  };
+}
+
+function inUse({ figures, cpus, memory_bytes }) {
+  return [
+    'cpu' in figures && cpus && `${Math.round(100 * figures.cpu / cpus)} % of ${count(cpus, 'CPU')}`,
+    'host_memory_bytes' in figures && memory_bytes && sizeOf(figures.host_memory_bytes, memory_bytes),
+  ].filter(Boolean).join(', ');
+}
+
+function hostCard(host, vmCount, used) {
+  const { name, allocated, capacity, ifItFailed } = host;
+  const given = (title, key, text) =>
+    [title, capacity[key] > 0 && meter(title, allocated[key], capacity[key], text(allocated[key], capacity[key]))];
+  return h('section.card.host', { key: host.id, 'aria-label': name },
+    h('header', h('h2', name, host.id === live.leader && h('span.label', 'leader')), state(host.state)),
+    pairs([
+      ['VMs', h('a', { href: link(['vms'], { q: name }) }, count(vmCount, 'VM'))],
+      given('vCPUs', 'vcpus', (part, whole) => `${part} of ${whole}`),
+      given('Memory', 'memory_bytes', sizeOf),
+      given('Disk', 'disk_bytes', sizeOf),
+      ['In use now', used && inUse(used) || h('span.quiet', 'not known')],
+      ['If it failed', ifItFailed && forecastText(ifItFailed)],
+      ['Labels', labelTexts(host.labels).map(text => h('span.label', text))],
+      ['Network', host.backends.includes('qemu') && host.network_reason && prose(host.network_reason)],
+      ['Address', h('code', host.address)],
+      ['Version', host.version],
+    ]),
+    h('footer.buttons', host.draining ? changeButton('Undrain', () => tell('undrain', host), 'small') : [
+      changeButton('Drain', () => drain(host), 'small'),
+      host.cordoned ? changeButton('Uncordon', () => tell('uncordon', host), 'small')
+        : changeButton('Cordon', () => tell('cordon', host), 'small'),
+    ]));
+}

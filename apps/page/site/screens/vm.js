@@ -1,0 +1,95 @@
+// Does it run, and where? If not: why, and what would help. Its console, what it uses, its history.
+import { edit, moreFor } from '../actions/vm.js';
+import { APPLIES, act, undelete } from '../actions/vms.js';
+import { asked } from '../data/asked.js';
+import { fullName, hostName, reference, tasks, vmReason, vmState } from '../data/cluster.js';
+import { now } from '../data/live.js';
+import { capital, duration } from '../lib/format.js';
+import { link, listLink } from '../lib/route.js';
+import { h } from '../lib/view.js';
+import { changeButton, changeMenu } from '../parts/buttons.js';
+import { consoleCard } from '../parts/console.js';
+import { eventList, linesOfEvents } from '../parts/events.js';
+import { figuresCard } from '../parts/figures.js';
+import { card, state } from '../parts/marks.js';
+import { prose, sentence } from '../parts/prose.js';
+import { refusal, rejections } from '../parts/refusal.js';
+import { taskList } from '../parts/tasks.js';
+import { facts } from './vm_facts.js';
+
+const HISTORY_MAX = 20;
+const WITH_CONSOLE = ['starting', 'running', 'paused', 'stopping'];
+const TROUBLE = { pending: 'Why it waits', failed: 'Why it has failed', unwell: 'Why it is not well' };
+
+export function oneVm(tenant, name) {
+  const wanted = { tenant, name };
+  const { value: vm, failure } = asked('vm show', reference(wanted), { everyMs: 5000 });
+  const title = fullName(wanted);
+  if (!vm) return { title, content: [heading(wanted), failure && absent(wanted, failure)] };
+  const underWay = tasks()?.filter(task => task.vm === name && task.tenant === tenant) ?? [];
+  const isUp = WITH_CONSOLE.includes(vm.phase);
+  return {
+    title,
+    content: [
+      heading(vm, standing(vm), buttons(vm)),
+      why(vm),
+      underWay.length > 0 && card('Under way', null, taskList(underWay)),
+      h('div.columns',
+        h('div.stack', isUp ? [consoleCard(vm), figuresCard(vm)] : lastOutput(vm), history(vm)),
+        h('div.stack', facts(vm))),
+    ],
+  };
+}
+
+const heading = (vm, below = null, beside = null) => h('header.title',
+  h('div', h('h1', h('a.quiet', { href: listLink() }, 'VMs'), h('span.slash', '/'), fullName(vm)), below), beside);
+
+function standing(vm) {
+  const host = hostName(vm.node);
+  return h('p.standing', state(vmState(vm)),
+    host && h('span', 'on ', h('a', { href: link(['vms'], { q: host }) }, host)),
+    vm.phase_ms > 0 && h('span.quiet', `for ${duration(now() - vm.phase_ms)}`),
+    vm.reason && !TROUBLE[vmState(vm)] && h('span.quiet', '· ', prose(vm.reason)));
+}
+
+function buttons(vm) {
+  const item = verb =>
+    ({ title: capital(verb), note: `vm ${verb}`, danger: verb === 'delete', run: () => act(verb, [vm]) });
+  const those = verbs => verbs.filter(verb => APPLIES[verb](vm)).map(item);
+  return h('div.buttons',
+    those(['start', 'resume', 'restart', 'stop']).map(({ title, run }) => changeButton(title, run)),
+    changeButton('Change', () => edit(vm)),
+    changeMenu('More', [...those(['pause']), ...moreFor(vm), ...those(['delete'])]));
+}
+
+function why(vm) {
+  const title = TROUBLE[vmState(vm)];
+  return title && h('section.notice.why', { class: vm.phase === 'pending' ? 'warn' : 'bad' },
+    h('h2', title),
+    h('p', sentence(vmReason(vm) || 'the cluster is choosing a host for it')),
+    rejections(vm.rejected),
+    vm.fix && h('p.help', h('span', h('b', 'What would help: '), prose(vm.fix)),
+      changeButton('Change the VM', () => edit(vm), 'small')));
+}
+
+function lastOutput(vm) {
+  const lines = asked('vm logs', { ...reference(vm), n: 20 }).value?.lines;
+  // Without the sequences that move the cursor or choose colours.
+  const text = lines?.join('\n').replace(/\x1b\[[0-?]*[ -/]*[@-~]|[\x00-\x08\x0b-\x1f]/g, '').trim();
+  return text && card('What it printed last', null, h('pre.output', { tabindex: 0 }, text));
+}
+
+/** The stream knows who did it. What has left the stream, the VM itself still knows. */
+function history(vm) {
+  const answer = asked('event list', { vm: vm.name, tenant: vm.tenant, n: HISTORY_MAX }).value;
+  const lines = answer?.events.length ? linesOfEvents(answer) : (vm.events ?? []).toReversed().map(event => [event]);
+  return answer && lines.length > 0 && card('History', null, eventList(lines.slice(0, HISTORY_MAX), { named: false }));
+}
+
+function absent(wanted, failure) {
+  if (failure.code !== 'not_found') return refusal(failure);
+  const isInTrash = asked('trash list').value?.vms.some(vm => fullName(vm) === fullName(wanted));
+  const text = isInTrash ? 'This VM was deleted. It can still be taken back.' : 'There is no such VM.';
+  const wayBack = isInTrash && changeButton('Undelete', () => undelete(wanted), 'small');
+  return [h('div.notice.idle', h('p.help', text, wayBack)), history(wanted)];
+}

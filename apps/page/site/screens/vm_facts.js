@@ -1,0 +1,85 @@
+// Beside one VM: its settings, its disks with their copies, its addresses, its snapshots.
+import { attach, forDisk, forSnapshot, takeSnapshot } from '../actions/vm.js';
+import { asked } from '../data/asked.js';
+import { hostName, reference } from '../data/cluster.js';
+import { clock, count, size } from '../lib/format.js';
+import { quoted } from '../lib/shell.js';
+import { h } from '../lib/view.js';
+import { changeButton, changeMenu } from '../parts/buttons.js';
+import { card, labelLinks, mark, nothing, pairs } from '../parts/marks.js';
+import { prose } from '../parts/prose.js';
+
+const RESTART = { always: 'always', 'on-failure': 'after a failure', never: 'never' };
+
+export const facts = vm => [settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)]];
+
+const sizeText = ({ vcpus, memory_bytes }) => `${count(vcpus, 'vCPU')}, ${size(memory_bytes)}`;
+const each = texts => texts.filter(Boolean).map(text => h('p', text));
+
+function settings(vm) {
+  const { node, require, anti_affinity: group, max_per_node: most, soft, spread } = vm.placement;
+  const runsAs = vm.runs_as && sizeText(vm.runs_as);
+  return card('Settings', null, pairs([
+    ['Size', each([sizeText(vm), runsAs && runsAs !== sizeText(vm) && h('small', `${runsAs} until its next start`)])],
+    ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
+    ['Program', vm.command.length > 0 && h('code', vm.command.map(quoted).join(' '))],
+    ['Labels', labelLinks(vm.labels)],
+    ['Placement', each([
+      node && `only on ${hostName(node)}`,
+      require.length && `only where ${require.join(', ')}`,
+      group && `${most} of group ${group} on a host${soft ? ', if possible' : ''}`,
+      spread && `spread by ${spread}`,
+    ])],
+    ['Starts after', vm.after.join(', ')],
+    ['Priority', String(vm.priority)],
+    ['Restart', each([RESTART[vm.restart.when], vm.crashes && h('small', count(vm.crashes, 'crash', 'crashes'))])],
+    ['Health', vm.health && each([vm.health.state, h('code', vm.health.check)])],
+    ['Next start', vm.next_start && `changes its ${Object.keys(vm.next_start).join(', ').replaceAll('_', ' ')}`],
+  ]));
+}
+
+function addresses(vm) {
+  const rows = [
+    ...vm.nics.map(({ network, address, address6 }) =>
+      [`Network ${network}`, each([address, address6].map(text => text && h('code', text)))]),
+    ['Published', each(vm.publish.map(port => `${port.host}/${port.protocol} of every host → ${port.guest}`))],
+    ['Forwarded', each(vm.ports.map(port => `${port.host} of its host → ${port.guest}`))],
+  ];
+  const hasSome = rows.some(([, value]) => value.length);
+  return card('Addresses', null, hasSome ? h('div.addresses', pairs(rows)) : nothing('It has none.'));
+}
+
+function copy({ node, state, percent, since_ms }) {
+  if (state === 'sync') return mark('good', 'fine', hostName(node));
+  if (state === 'resync') return mark('busy', 'turns', `${hostName(node)}: catching up, ${percent} %`);
+  return mark('warn', 'alarm', `${hostName(node)}: out${since_ms ? ` since ${clock(since_ms)}` : ''}`);
+}
+
+const copies = disk => h('p.copies', disk.copies.length ? disk.copies.map(copy) : h('small', 'on no host yet'));
+
+const thing = (key, name, details, items) =>
+  h('li', { key }, h('div', h('b', name), details), changeMenu('Actions', items));
+
+/** When the copies were last compared. All disks of a VM are compared together. */
+function comparison(vm) {
+  const found = vm.disks.some(disk => disk.copies.length > 1) &&
+    asked('disk show', reference({ tenant: vm.tenant, name: vm.disks[0].name || vm.name }, 'disk')).value?.verified;
+  return found && nothing(found.ok ? `The copies were compared ${clock(found.time_ms)}.`
+    : mark('bad', 'alarm', 'The copies differ or cannot be read.'));
+}
+
+const disks = vm => card('Disks',
+  changeButton('Attach', () => attach(vm), 'plain small'),
+  !vm.disks.length ? nothing('It has none.') : h('ul.things', vm.disks.map(disk => thing(disk.id, disk.name || vm.name,
+    [' ', h('span.quiet', size(disk.bytes)), copies(disk)], forDisk(vm, disk)))),
+  comparison(vm),
+  vm.disks_reason && nothing(prose(vm.disks_reason)));
+
+function snapshots(vm) {
+  const own = asked('snapshot list').value?.snapshots
+    .filter(snapshot => snapshot.snapshot_of === vm.name && snapshot.tenant === vm.tenant);
+  return own && vm.disks.length > 0 && card('Snapshots',
+    changeButton('Take one', () => takeSnapshot(vm), 'plain small'),
+    !own.length ? nothing('It has none.') : h('ul.things', own.map(snapshot =>
+      thing(snapshot.name, snapshot.name, h('p', h('time', clock(snapshot.created_ms))), forSnapshot(vm, snapshot)))));
+}
