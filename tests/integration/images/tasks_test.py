@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What takes its time is seen from every node, outlives its client, and can be cancelled."""
+import base64
 import hashlib
 import http.server
 import pathlib
@@ -123,6 +124,21 @@ class Tasks(SharedCluster):
         worker.start()
         self.is_over(task, f"has failed: node {worker.number} ")
         self.nodes.wait_ready()
+
+    def test_an_upload_with_its_import_and_a_backup_of_the_cluster_are_one_task_each(self):
+        before = str(self.nodes.ok("cluster", "digest")["index"])
+        (self.folder / "disk.raw").write_bytes(DISK)
+        self.nodes.ok("image", "add", "uploaded", str(self.folder / "disk.raw"))
+        for key in range(24):  # more than one piece of a backup, however it is packed
+            self.nodes.ok("kv", "put", f"large{key}", base64.b64encode(self.random.randbytes(90_000)).decode())
+        self.nodes.ok("cluster", "backup", str(self.folder / "backup"))
+
+        def told():
+            events = self.nodes.ok("event", "list", "--after", before, "--kind", "task")["events"]
+            return [e["text"].partition(": ")[2] for e in events]
+
+        eventually(told, lambda: told() == ["image add uploaded has begun", "image add uploaded is done",
+                                            "cluster backup has begun", "cluster backup is done"])
 
     def test_a_drain_says_what_it_waits_for_and_can_be_cancelled(self):
         self.nodes.ok("vm", "create", "pinned", "--node", "3", "--memory", "32M", "--command", "sleep 1000")

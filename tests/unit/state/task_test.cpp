@@ -58,11 +58,12 @@ struct tasks : testing::named_disks {
     EXPECT_EQ(a.tasks().items_size(), 1) << a.message();
     return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
   }
-  /// The sentences of the events of tasks, without what stands before them.
+  /// The sentences of the events of tasks, without those of commands that changed nothing.
   std::vector<std::string> told() {
     const auto a = look("event_list { noun: 'task' }");
     std::vector<std::string> out;
-    for (const auto& e : a.events().items()) out.push_back(words::say(e.why()));
+    for (const auto& e : a.events().items())
+      if (e.why().code() != pb::Why::COMMAND) out.push_back(words::say(e.why()));
     return out;
   }
   std::string last_told() {
