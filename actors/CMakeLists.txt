@@ -6,7 +6,7 @@ blixard_library(actors
     "backup.cpp cache.cpp consoles.cpp disk_news.cpp former_console.cpp frames.cpp images.cpp list_maker.cpp
      node_state.cpp planner.cpp port_probe.cpp raft.cpp"
     "figures_reader.cpp read_turns.cpp repl.cpp series_reader.cpp snapshot_worker.cpp state_reader.cpp
-     state_reader_events.cpp status.cpp trials.cpp"
+     reserve_watch.cpp state_reader_events.cpp status.cpp trials.cpp"
     "audit.cpp door.cpp router.cpp router_audit.cpp router_door.cpp router_keys.cpp router_peers.cpp"
     "vm.cpp vm_operations.cpp wal.cpp"
   LINK blixard_messages blixard_proto blixard_base blixard_raft blixard_consensus blixard_storage blixard_state

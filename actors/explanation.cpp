@@ -53,6 +53,7 @@ state::reasons fixes_without_witnesses(const state::eyes& see, const state::inve
 
 void explain_as_seen(const state::eyes& see, const state::inventory& nodes, const pb::Vm& vm,
                      pb::Decision& decision) {
+  state::explain_zones(nodes, vm, decision);
   if (!see) return;
   const auto is_for_a_witness = [&](const state::reason& fix) {
     return fix.code() == state::reason::FIX && fix.n_size() > 0 && see(node_id{fix.n(0)}).witness;

@@ -228,6 +228,7 @@ void node_state::tick() {
     metrics_.set(state::count_nodes(*machine_.inventory(), look_around(facts_)));
   const auto now = moment();
   reader_.expire(now.now_ns);
+  reader_.look_at_reserve();
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
   const bool leads = facts_.flags->is_leader();

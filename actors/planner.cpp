@@ -14,7 +14,8 @@ namespace blixard::actors {
 planner::planner(caf::actor_config& config, const links& to, const shared_facts& facts)
     : planner_actor::base(config),
       to_(to),
-      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()) {
+      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()),
+      reserve_(*facts.registry) {
   set_exception_handler(must_not_throw("planner"));
 }
 
@@ -24,8 +25,15 @@ planner::behavior_type planner::make_behavior() {
         send(to_.cache, plan_found{w.job, w.job->run()});
       },
       [this](const places_wanted& w) { place(w); },
-      [](const reserve_wanted&) {},
-      [](look_atom) {},
+      [this](const reserve_wanted& w) {
+        reserve_.ask(*w.question);
+        survey_soon();
+      },
+      [this](look_atom) {
+        surveys_soon_ = false;
+        reserve_.go_on();
+        survey_soon();
+      },
       [](const heartbeat& h) { beat(h); },
   };
 }
@@ -39,6 +47,11 @@ void planner::place(const places_wanted& wanted) {
         {origin{}, frame::make({.kind = frame_kind::command}, encode_command(c, encodes_))});
   }
   if (!out.list.empty()) send(to_.raft, std::move(out));
+}
+
+/// Behind whatever else is in the mailbox.
+void planner::survey_soon() {
+  if (reserve_.is_surveying() && !std::exchange(surveys_soon_, true)) send(this, look_atom::value);
 }
 
 }  // namespace blixard::actors

@@ -1,8 +1,10 @@
-// The planner: runs the placements that the cache does not have, so that a scan over thousands of
-// nodes delays nobody but those who asked for it.
+// The planner: does what takes a scan of the nodes, so that thousands of them delay nobody but
+// those who asked for it. It runs the placements that the cache does not have, places the VMs that
+// wait for a node, and looks whether one host may fail (reserve_watch.hpp).
 #pragma once
 
 #include "actors/links.hpp"
+#include "actors/reserve_watch.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/consensus/entry_pace.hpp"
 
@@ -16,10 +18,13 @@ class planner final : public planner_actor::base {
 
  private:
   void place(const places_wanted& wanted);
+  void survey_soon();
 
   const links& to_;
   consensus::entry_pace pace_;  // of places
   metrics::counter encodes_;
+  reserve_watch reserve_;
+  bool surveys_soon_ = false;  // a look_atom is on its way
 };
 
 }  // namespace blixard::actors

@@ -23,6 +23,7 @@
 #include "runtime/state/needs.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/survey.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/vm/at_rest.hpp"
@@ -314,8 +315,8 @@ void state_reader::backup(const origin& from, const pb::Query& q, node_id has_st
 /// Who asks this node for what it knows is told that its VMs stand still without its lease.
 state::list_options state_reader::options_for(const pb::Query& q) const {
   const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
-  const bool names_nodes =
-      q.has_node_list() || q.has_vm_list() || q.has_task_list() || q.has_task_show();
+  const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
+                           q.has_task_show() || q.has_cluster_plan();
   return {.without_lease = ended ? facts_.self : node_id{},
           .since_ms = ended.value_or(0),
           .see = names_nodes ? look_around(facts_) : state::eyes{},
@@ -373,7 +374,17 @@ void state_reader::cluster_status(const status_query& question) {
   auto& behind = *status.mutable_behind();
   for (const auto id : vouched)
     behind.erase(std::remove(behind.begin(), behind.end(), id), behind.end());
+  const reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+  if (const auto survey = facts_.witness ? nullptr : survey_for_status(now))
+    *status.mutable_reserve() =
+        survey->shown(now.of, look_around(facts_), machine_.rights_of(q.who()));
   post(to_.cache, complete_answer{question.from, std::move(a), machine_.inventory(), nullptr});
+}
+
+void state_reader::look_at_reserve() {
+  reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+  if (const auto latest = survey_->load(); !latest || !latest->is_of(now.of))
+    post(to_.planner, reserve_wanted{std::make_shared<reserve_question>(std::move(now))});
 }
 
 /// What the state says of a VM that it does not have, at which index.

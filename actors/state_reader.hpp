@@ -18,6 +18,7 @@
 #include "actors/backup.hpp"
 #include "actors/links.hpp"
 #include "actors/read_turns.hpp"
+#include "actors/reserve_watch.hpp"
 #include "actors/state_metrics.hpp"
 #include "actors/trials.hpp"
 #include "messages/cluster.pb.h"
@@ -48,6 +49,8 @@ class state_reader {
   void drop_lists() { reads_.drop_lists(); }
   /// Sockets may have room again, and there is time for what waits.
   void end_turn();
+  /// Has the planner look whether one host may fail, if VMs or nodes have changed.
+  void look_at_reserve();
   /// Forgets what nobody waits for any more.
   void expire(std::uint64_t now_ns);
 
@@ -135,6 +138,7 @@ class state_reader {
   log_index followed_to_;  // the last event when they were looked at
   backups backups_{to_, facts_};
   trials trials_{to_, facts_};
+  const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
   const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
 };
 

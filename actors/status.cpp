@@ -53,6 +53,7 @@ state::node_sight sight_of(const raft_view& view, const link_view* links, node_i
   out.witness =
       peer != nullptr ? peer->witness : view.conf.is_voter(id) && view.conf.is_witness(id);
   out.recovering = (itself && view.recovering) || (peer != nullptr && peer->recovering);
+  out.votes = view.conf.is_voter(id);
   out.disk_full = itself && view.disk_full;
   return out;
 }

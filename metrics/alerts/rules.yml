@@ -87,6 +87,17 @@ groups:
           description: >-
             `blixard vm list` shows which. `blixard vm explain NAME` says for every node why it cannot take the VM,
             and suggests the cheapest way out.
+      - alert: BlixardVmsWithoutReserve
+        expr: >-
+          max by (cluster) (blixard_vms_without_reserve and on (instance) blixard_raft_is_leader == 1
+          and on (instance) sum by (instance) (blixard_cluster_nodes{state!="left"}) > 1) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} VM(s) would not start again if their host failed"
+          description: >-
+            `blixard cluster status` names the host, and `blixard cluster plan --fail NODE` says what each VM would
+            lack. Add a node, or make room; `--add vcpus=16,memory=64G` tries a new node out.
       - alert: BlixardVmsFailed
         expr: >-
           max by (cluster) (blixard_cluster_vms{phase="failed"} and on (instance) blixard_raft_has_leader == 1) > 0

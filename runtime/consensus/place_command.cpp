@@ -1,10 +1,11 @@
 #include "runtime/consensus/place_command.hpp"
 
 #include <algorithm>
+#include <utility>
 
-#include "messages/vm_copies.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/rehearsal.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::consensus {
@@ -55,12 +56,15 @@ std::optional<pb::Command> place_command(const state::inventory& in, const place
 std::vector<pb::Command> place_commands(const state::inventory& in,
                                         std::span<const place_vm> wanted) {
   std::vector<pb::Command> out;
+  state::rehearsal play{in};
   for (const auto& one : wanted) {
-    const auto& vm = *one.vm;
-    const auto homes = state::homes_of(vm, in);
-    const auto found = state::plan(in, vm.outgrown() ? as_it_runs_here(vm).spec() : vm.spec(),
-                                   as_kept(state::gave_up(vm), homes, state::seat_of(vm)));
-    if (auto command = place_command(in, one, found)) out.push_back(*command);
+    // With one candidate apply takes that one, as long as it fits.
+    const auto found =
+        state::plan_of_start(play.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
+    auto command = place_command(play.nodes(), one, found);
+    if (!command) continue;
+    out.push_back(std::move(*command));
+    if (pb::Vm vm = *one.vm; found.node() != 0) play.start(vm, node_id{found.node()});
   }
   return out;
 }

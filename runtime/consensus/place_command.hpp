@@ -24,12 +24,12 @@ namespace blixard::consensus {
 /// with the same code, and takes another one where something has changed since.
 [[nodiscard]] pb::Decision kept(const pb::Decision& decision);
 
-/// `decision`: made with as_kept, from `in`. Without the proposer's time.
+/// `decision`: made from `in`. Without the proposer's time.
 [[nodiscard]] std::optional<pb::Command> place_command(const state::inventory& in,
                                                        const place_vm& wanted,
                                                        const pb::Decision& decision);
 
-/// The same for several VMs, in their order.
+/// Plans for several VMs, in their order: each in the room that those before it have left.
 [[nodiscard]] std::vector<pb::Command> place_commands(const state::inventory& in,
                                                       std::span<const place_vm> wanted);
 

@@ -1,6 +1,9 @@
 #include "runtime/consensus/place_requests.hpp"
 
+#include <algorithm>
+
 #include "messages/cluster.pb.h"
+#include "runtime/base/planted.hpp"
 #include "runtime/state/machine.hpp"
 #include "runtime/state/placement.hpp"
 
@@ -12,6 +15,8 @@ std::vector<place_vm> place_requests::due(const state::machine& m, std::int64_t 
   const auto version = m.inventory()->version;
   auto waiting = m.pending_vms(last_.get(), per_tick);
   last_ = waiting.size() < per_tick ? nullptr : waiting.back();
+  if (planted(bug::placed_by_id))
+    std::ranges::sort(waiting, {}, [](const auto& vm) { return vm->id(); });
   for (auto& vm : waiting) {
     auto& before = asked_[vm_id{vm->id()}];
     if (before.seen_ns == 0) before.seen_ns = now_ns;

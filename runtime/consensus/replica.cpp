@@ -20,7 +20,7 @@ replica::replica(listener& to, state::machine m, std::shared_ptr<const pb::Node>
       self_(self->id()),
       longest_lease_ns_(p.longest_lease_ns),
       registration_(std::move(self), p),
-      start_order_(std::make_unique<start_order>()) {}
+      start_order_(std::make_unique<start_order>(self_)) {}
 
 replica::~replica() = default;
 
@@ -95,13 +95,14 @@ void replica::tell_nodes() {
   if (!registration_.follow(machine_)) return;
   told_node_ = machine_.node(self_);
   to_.all_vms({.incarnation = registration_.incarnation(),
-               .list = machine_.vms_on(self_),
+               .list = start_order_->begin(machine_),
                .node = told_node_,
                .nodes = machine_.inventory(),
                .usual_lease_s = machine_.usual_lease_seconds()});
 }
 
 void replica::tell_vms(bool nodes_changed) {
+  start_order_->follow(machine_, changed_vms_);
   auto node = machine_.node(self_);
   if (changed_vms_.empty() && changed_disks_.empty() && node == told_node_ && !nodes_changed)
     return;
@@ -113,7 +114,7 @@ void replica::tell_vms(bool nodes_changed) {
   for (const auto id : std::exchange(changed_vms_, {})) {
     auto vm = machine_.vm(id);
     const bool ours = vm && vm->node() == self_.value();
-    update.list.push_back({std::move(vm), id.value(), ours});
+    update.list.push_back({start_order_->told(std::move(vm)), id.value(), ours});
   }
   if (nodes_changed) {
     update.nodes = machine_.inventory();
@@ -173,6 +174,7 @@ void replica::read_early() {
 
 void replica::tick() {
   read_early();
+  if (start_order_->tick()) tell_vms(false);
   ++ticks_;
 }
 

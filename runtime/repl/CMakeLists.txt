@@ -3,7 +3,7 @@ file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cpp)
 blixard_library(repl
   SOURCES ${sources}
   TOGETHER
-    "access.cpp token.cpp"
+    "access.cpp cluster_plan.cpp token.cpp"
     "backup.cpp build.cpp build_parts.cpp cluster.cpp complete.cpp ctl_exit.cpp disk.cpp"
     "drain.cpp elsewhere.cpp first_boot.cpp format.cpp format_json.cpp format_text.cpp help.cpp hotpaths.cpp"
     "figures.cpp top.cpp"

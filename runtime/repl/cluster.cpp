@@ -9,6 +9,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/cluster_plan.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/format.hpp"
 #include "runtime/repl/parts.hpp"
@@ -226,6 +227,7 @@ std::string status_text(const command_result& r, const invocation& inv, std::siz
     head.add("level", std::to_string(s.level()) + ", until node " +
                           names.of({behind.begin(), behind.end()}) + " is updated");
   if (s.has_summary()) add_summary(s.summary(), head);
+  head.add("one host", reserve_text(s, names));
   for (const auto& m : s.members())
     if (m.certificate_ends() != 0)
       head.add("certificate", "of node " + names.of(m.id()) + " expires " +
@@ -284,6 +286,7 @@ json status_json(const command_result& r) {
            {"behind", json(behind_of(r))},
            {"nodes", std::move(nodes)}};
   if (s.has_summary()) out["summary"] = summary_json(s.summary());
+  out["one_host"] = reserve_json(s);
   return out;
 }
 
@@ -303,6 +306,7 @@ const noun& cluster_noun() {
           {command_spec{"cluster", "status", no_args, status_flags,
                         "show the leader, the members and the log", "cluster status",
                         action::request, cluster_status},
+           cluster_plan_command(),
            command_spec{"cluster", "set", no_args, set_flags,
                         "set how many members vote, and how soon VMs fail over",
                         "cluster set --voters 5", action::request, cluster_set, make_cluster_set},
@@ -327,6 +331,7 @@ const noun& cluster_noun() {
                    return status_text(r, inv, columns);
                  },
                  [](const command_result& r, const invocation*) { return status_json(r); }},
+                forecast_view(),
                 {pb::Answer::kJoinedFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    return joined_text(r, inv);

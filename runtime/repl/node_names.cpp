@@ -137,7 +137,7 @@ bool tells_of_nodes(const command_result& r) {
   if (!r.answer) return false;
   const auto& a = *r.answer;
   return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks() ||
-         a.has_tasks();
+         a.has_tasks() || a.has_forecast();
 }
 
 const node_names& invocation::names() const {

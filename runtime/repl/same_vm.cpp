@@ -108,6 +108,14 @@ constexpr std::array rows{
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.placement().soft(), t.placement().soft());
         }},
+    row{"--spread",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.placement().spread(), t.placement().spread());
+        }},
+    row{"--after",
+        [](const vm_spec& a, const vm_spec& t) {
+          return a.after().empty() || std::ranges::is_permutation(a.after(), t.after());
+        }},
     row{"--label",
         [](const vm_spec& a, const vm_spec& t) { return has_all(t.labels(), a.labels()); }},
     row{"--priority",

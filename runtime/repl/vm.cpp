@@ -166,6 +166,21 @@ std::string three_digits(double value) {
   return {text.data(), end};
 }
 
+/// Each VM of the group in a node's zone takes 1 from its score. Below 0 otherwise: see "Placement"
+/// in runtime/state/README.md.
+std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {
+  const auto own_score = c.score() + c.zone_vms();
+  auto out = own_score < 0
+                 ? "only if no other fits: it gave this VM up, or the VM's group is full there"
+                 : "score " + three_digits(own_score);
+  if (d.spread().empty()) return out;
+  const auto zone = c.zone().empty() ? "no " + d.spread() : d.spread() + " " + c.zone();
+  const auto others = c.zone_vms() == 0   ? std::string{"no other VM"}
+                      : c.zone_vms() == 1 ? std::string{"1 other VM"}
+                                          : std::to_string(c.zone_vms()) + " other VMs";
+  return printable(zone) + ", with " + others + " of its group; " + out;
+}
+
 /// The decision for a VM: where it is or would go, then every node, the best first.
 std::string decision_text(const pb::Decision& d, const command_result& r, const invocation& inv) {
   const auto& names = inv.names();
@@ -176,14 +191,8 @@ std::string decision_text(const pb::Decision& d, const command_result& r, const 
   if (d.node() != 0 && best != 0 && best != d.node())
     out += "; placed now, it would go to node " + names.of(best);
   out += "\n";
-  for (const auto& c : d.candidates()) {
-    // Below 0: see "Placement" in runtime/state/README.md.
-    out += "  node " + names.of(c.node()) + ": " +
-           (c.score() < 0
-                ? "only if no other fits: it gave this VM up, or the VM's group is full there"
-                : "score " + three_digits(c.score())) +
-           "\n";
-  }
+  for (const auto& c : d.candidates())
+    out += "  node " + names.of(c.node()) + ": " + candidate_text(d, c) + "\n";
   out += rejected_text(d.rejected(), names);
   if (!d.fix().empty()) out += "fix: " + printable(d.fix()) + "\n";
   return out;
@@ -199,8 +208,11 @@ std::string lines_text(const pb::TextLines& lines, bool goes_on) {
 
 json decision_json(const pb::Decision& d, std::string_view name, log_index index) {
   json candidates = json::array();
-  for (const auto& c : d.candidates())
+  for (const auto& c : d.candidates()) {
     candidates.push_back({{"node", c.node()}, {"score", c.score()}});
+    if (!d.spread().empty())
+      candidates.back().update(json{{"zone", c.zone()}, {"zone_vms", c.zone_vms()}});
+  }
   return {{"name", name},
           {"node", d.node()},
           {"index", index.value()},

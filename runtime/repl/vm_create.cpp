@@ -68,13 +68,19 @@ result create(const pb::VmSpec& spec, const request_context& c) {
 }
 
 /// In `vm set` the first of these needs the second beside it, or takes back what that has said.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 6> go_together{
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_together{
     {{"--kernel", "--initrd"},
      {"--initrd", "--kernel"},
      {"--ssh-password", "--password-hash"},
      {"--anti-affinity", "--max-per-node"},
      {"--anti-affinity", "--soft"},
+     {"--anti-affinity", "--spread"},
      {"--network", "--ip"}}};
+
+constexpr std::uint32_t newer_flags_level = 2;
+
+/// Members of earlier releases would leave out what it asks for, without a word.
+bool has_newer_flags(const invocation& i) { return i.has("--after") || i.has("--spread"); }
 
 class vm_creation final : public procedure {
  public:
@@ -84,15 +90,19 @@ class vm_creation final : public procedure {
   task::step start(task_clock now) override {
     const auto typed = spec_for(inv_, {});  // before anybody is asked
     if (!typed) return finish_with(typed.error());
-    const auto like = inv_.value("--like");
-    if (!like) return ask_for(*typed, now);
-    doing_ = work::look_at_other;
-    return send_one(show(*like));
+    wanted_ = *typed;
+    if (!has_newer_flags(inv_)) return begin(now);
+    doing_ = work::ask_level;
+    return send_one(local_status(timeout_ms_));
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
     auto got = result_of(r);
     switch (doing_) {
+      case work::ask_level:
+        if (!got.ok()) return finish_with(std::move(got));
+        return got.answer->status().level() < newer_flags_level ? finish_with(members_are_older())
+                                                                : begin(now);
       case work::look_at_other:
         return got.ok() ? ask_for_the_same(got.answer->vm(), now) : finish_with(std::move(got));
       case work::look_at_image:
@@ -116,7 +126,14 @@ class vm_creation final : public procedure {
   }
 
  private:
-  enum class work : std::uint8_t { create, look_at_other, look_at_image, look_at_it };
+  enum class work : std::uint8_t { create, ask_level, look_at_other, look_at_image, look_at_it };
+
+  task::step begin(task_clock now) {
+    const auto like = inv_.value("--like");
+    if (!like) return ask_for(pb::VmSpec{wanted_}, now);
+    doing_ = work::look_at_other;
+    return send_one(show(*like));
+  }
 
   [[nodiscard]] request show(const std::string& name) const {
     pb::Query query;
@@ -232,7 +249,8 @@ result build::vm_create(const invocation& i, const request_context& c) {
 }
 
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
-  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing")) return nullptr;
+  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_newer_flags(plan.inv))
+    return nullptr;
   return std::make_unique<vm_creation>(plan);
 }
 

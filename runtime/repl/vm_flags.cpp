@@ -82,10 +82,19 @@ constexpr std::array all_flags{
               .value = "N",
               .help = "how many VMs of the group may be on one node [1]"},
     flag_spec{.name = "--soft", .help = "put them together if there is no other way"},
+    flag_spec{.name = "--spread",
+              .value = "LABEL",
+              .help = "spread the group over the values of this node label, such as zone"},
     flag_spec{.name = "--label", .value = "K=V", .help = "a label of the VM", .repeated = true},
-    flag_spec{
-        .name = "--priority", .value = "N", .help = "0 to 1000 [500]; no VM is preempted yet"},
-    flag_spec{.name = "--no-preempt", .help = "do not preempt it; no VM is preempted yet"},
+    flag_spec{.name = "--priority",
+              .value = "N",
+              .help = "0 to 1000 [500]; after a failure the highest gets room first"},
+    flag_spec{.name = "--no-preempt", .help = "changes nothing: no VM is ever displaced"},
+    flag_spec{.name = "--after",
+              .value = "VM",
+              .help = "start it after this VM runs; it waits 5 min at most",
+              .kind = completes::vm,
+              .repeated = true},
     flag_spec{.name = "--restart",
               .value = "WHEN",
               .help = "when to start it again after it has exited by itself [on-failure]",
@@ -176,7 +185,15 @@ constexpr std::array changing_flags{
     flag_spec{.name = "--no-anti-affinity", .help = "take it out of its group"},
     as_created("--max-per-node"),
     as_created("--soft"),
+    as_created("--spread"),
+    flag_spec{.name = "--no-spread", .help = "undo --spread"},
     as_created("--priority"),
+    flag_spec{.name = "--after",
+              .value = "VM",
+              .help = "start it after this VM; replaces those that were named before",
+              .kind = completes::vm,
+              .repeated = true},
+    flag_spec{.name = "--no-after", .help = "start it without waiting for other VMs"},
     as_created("--no-preempt"),
     flag_spec{.name = "--preempt", .help = "undo --no-preempt"},
     as_created("--restart"),
@@ -416,6 +433,15 @@ checked fill_group(const invocation& i, pb::Placement& placement, spec_of what) 
     placement.set_anti_affinity_group(*group);
     placement.clear_max_per_node();
     placement.clear_soft();
+    placement.clear_spread();
+  }
+  if (const auto label = i.value("--spread")) {
+    if (label->empty() || label->find('=') != std::string::npos)
+      return refuse("--spread: " + build::quoted(*label) + " is not the key of a node label",
+                    "such as --spread zone");
+    if (what == spec_of::new_vm && placement.anti_affinity_group().empty())
+      return refuse("--spread needs --anti-affinity", "it names the group of VMs to spread");
+    placement.set_spread(*label);
   }
   if (what == spec_of::new_vm && placement.anti_affinity_group().empty() &&
       (i.has("--max-per-node") || i.has("--soft")))
@@ -430,8 +456,9 @@ bool has_any(const invocation& i, std::span<const std::string_view> flags) {
 }
 
 checked fill_placement(const invocation& i, pb::VmSpec& spec, spec_of what) {
-  constexpr std::array<std::string_view, 6> flags{"--strategy",      "--node",         "--require",
-                                                  "--anti-affinity", "--max-per-node", "--soft"};
+  constexpr std::array<std::string_view, 7> flags{"--spread",  "--strategy",      "--node",
+                                                  "--require", "--anti-affinity", "--max-per-node",
+                                                  "--soft"};
   if (what == spec_of::change && !has_any(i, flags)) return {};
   auto& placement = *spec.mutable_placement();
   if (const auto name = i.value("--strategy")) placement.set_strategy(strategy_of(*name));
@@ -447,9 +474,21 @@ checked fill_placement(const invocation& i, pb::VmSpec& spec, spec_of what) {
   return fill_requirements(i, placement).and_then([&] { return fill_group(i, placement, what); });
 }
 
+checked fill_after(const invocation& i, pb::VmSpec& spec) {
+  if (i.has("--after")) spec.clear_after();
+  for (const auto& name : i.values("--after")) {
+    if (!is_dns_label(name))
+      return refuse("--after: " + build::quoted(name) + " is not the name of a VM",
+                    "name a VM of the same tenant; give --after once for each");
+    if (std::ranges::find(spec.after(), name) == spec.after().end()) spec.add_after(name);
+  }
+  return {};
+}
+
 checked fill_policy(const invocation& i, pb::VmSpec& spec) {
   if (i.has("--no-preempt")) spec.set_not_preemptible(true);
   return put_number(i, "--priority", {0, 1000}, [&](auto n) { spec.set_priority(n); })
+      .and_then([&] { return fill_after(i, spec); })
       .and_then([&] { return fill_restart(i, spec); })
       .and_then([&] { return fill_stop_timeout(i, spec); })
       .and_then([&] { return put_pairs(i, "--label", *spec.mutable_labels()); });

@@ -41,6 +41,8 @@ constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumb
                                  given{"--copies", pb::VmSpec::kCopiesFieldNumber},
                                  given{"--copy-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},
+                                 given{"--after", pb::VmSpec::kAfterFieldNumber},
+                                 given{"--no-after", pb::VmSpec::kAfterFieldNumber},
                                  given{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
 constexpr std::array placement_fields{
     given{"--strategy", pb::Placement::kStrategyFieldNumber},
@@ -51,6 +53,10 @@ constexpr std::array placement_fields{
     given{"--no-anti-affinity", pb::Placement::kAntiAffinityGroupFieldNumber},
     given{"--no-anti-affinity", pb::Placement::kMaxPerNodeFieldNumber},
     given{"--no-anti-affinity", pb::Placement::kSoftFieldNumber},
+    given{"--anti-affinity", pb::Placement::kSpreadFieldNumber},
+    given{"--no-anti-affinity", pb::Placement::kSpreadFieldNumber},
+    given{"--spread", pb::Placement::kSpreadFieldNumber},
+    given{"--no-spread", pb::Placement::kSpreadFieldNumber},
     given{"--max-per-node", pb::Placement::kMaxPerNodeFieldNumber},
     given{"--soft", pb::Placement::kSoftFieldNumber}};
 // User data takes the place of what is said of the user, and the other way round.

@@ -184,6 +184,10 @@ void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields&
   if (const auto most = max_per_node_of(p); most != 0)
     f.add("anti-affinity", p.anti_affinity_group() + ", at most " + std::to_string(most) +
                                " on a node" + (p.soft() ? ", if possible" : ""));
+  f.add("spread by", p.spread());
+  std::string after_text;
+  for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
+  f.add("starts after", after_text);
   constexpr std::uint32_t usual_priority = 500;
   if (spec.has_priority() && spec.priority() != usual_priority)
     f.add("priority", std::to_string(spec.priority()));
@@ -283,9 +287,13 @@ json restart_json(const pb::RestartPolicy& p) {
 json placement_json(const pb::Placement& p) {
   json require = json::array();
   for (const auto& c : p.constraints()) require.push_back(constraint_text(c));
-  return {{"strategy", strategy_name(p.strategy())}, {"node", p.node()},
-          {"require", std::move(require)},           {"anti_affinity", p.anti_affinity_group()},
-          {"max_per_node", max_per_node_of(p)},      {"soft", p.soft()}};
+  return {{"strategy", strategy_name(p.strategy())},
+          {"node", p.node()},
+          {"require", std::move(require)},
+          {"anti_affinity", p.anti_affinity_group()},
+          {"max_per_node", max_per_node_of(p)},
+          {"soft", p.soft()},
+          {"spread", p.spread()}};
 }
 
 json disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
@@ -388,6 +396,7 @@ json vm_json(const pb::Vm& vm) {
       {"disk_bytes", spec.disk_bytes()},
       {"labels", labels_json(spec.labels())},
       {"priority", spec.priority()},
+      {"after", json(std::vector(spec.after().begin(), spec.after().end()))},
       {"preemptible", !spec.not_preemptible()},
       {"placement", placement_json(spec.placement())},
       {"restarts", vm.restarts()},

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "runtime/state/cluster_plan.hpp"
 #include "runtime/state/condition.hpp"
 #include "runtime/state/events.hpp"
 #include "runtime/state/level.hpp"
@@ -117,13 +118,15 @@ const noun& cluster_noun() {
   static const noun cluster{
       .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
                     run<&c::cluster_level, raise_level>}},
-      .queries = {{.field = q::kClusterStatusFieldNumber,
-                   .needs = needs::any_role_or_itself,
-                   .answer = [](const machine::tables& t, const q&,
-                                pb::Answer& out) { show_status(t, out); }},
-                  {.field = q::kDigestFieldNumber,
-                   .needs = needs::any_role,
-                   .answer = reply<&q::digest, digest_at>}}};
+      .queries = {
+          {.field = q::kClusterStatusFieldNumber,
+           .needs = needs::any_role_or_itself,
+           .answer = [](const machine::tables& t, const q&,
+                        pb::Answer& out) { show_status(t, out); }},
+          {.field = q::kClusterPlanFieldNumber, .needs = needs::any_role, .list = list_forecast},
+          {.field = q::kDigestFieldNumber,
+           .needs = needs::any_role,
+           .answer = reply<&q::digest, digest_at>}}};
   return cluster;
 }
 

@@ -18,12 +18,6 @@
 namespace blixard::state {
 namespace {
 
-std::string_view zone_of(const pb::Node& node) {
-  for (const auto& l : node.labels())
-    if (l.key() == zone_label) return l.value();
-  return {};
-}
-
 /// Of thousands of nodes that many are weighed against each other: this is part of applying an
 /// entry.
 constexpr std::size_t candidates_max = 64;
@@ -129,7 +123,8 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
     wanted.needs_guest = false;
   std::vector<std::string_view> zones;
   for (const auto& copy : vm.disks(0).copies())
-    if (const auto* n = in.find(node_id{copy.node()})) zones.push_back(zone_of(*n->facts));
+    if (const auto* n = in.find(node_id{copy.node()}))
+      zones.push_back(zone_of(*n->facts, zone_label));
   const auto& traces = vm.traces();
   node_id best;
   std::tuple<bool, bool, std::int64_t> best_score;
@@ -141,7 +136,7 @@ node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
     const auto free =
         n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
     const std::tuple score{
-        std::ranges::find(zones, zone_of(*n.facts)) == zones.end(),
+        std::ranges::find(zones, zone_of(*n.facts, zone_label)) == zones.end(),
         // What it keeps of the VM from before may be all that is left of something.
         std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
         n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};

@@ -9,6 +9,7 @@
 #include "messages/limits.hpp"
 #include "messages/vm_copies.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/spec.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -240,6 +241,18 @@ bool matters(const node_usage& n, const objection& o) {
          o.kind == objection_kind::away;
 }
 
+/// O(nodes that have VMs of the group).
+void count_zones(request& r) {
+  r.spread = r.spec.placement().spread();
+  r.in.groups.for_each_from(group_probe{r.group, node_id{}}, [&](const group_usage& g) {
+    if (g.group != r.group) return false;
+    const auto& node = *r.in.find(g.node)->facts;
+    const bool has_itself = g.node == r.resident || g.node == r.leaves;
+    if (is_healthy(node)) r.zones[zone_of(node, r.spread)] += g.vms - (has_itself ? 1 : 0);
+    return true;
+  });
+}
+
 /// What the VM's owner may say where no node that has its disk is there.
 reason do_without(const pb::VmSpec& spec) {
   return make_reason(reason::DO_WITHOUT, {}, {spec.name(), spec.tenant()});
@@ -263,7 +276,7 @@ request make_request(const inventory& in, const pb::VmSpec& spec, const plan_opt
   const bool grouped = !p.anti_affinity_group().empty();
   std::vector<wanted_port> ports;
   for (const auto& f : spec.ports()) ports.push_back({f.host(), port_name(f.host())});
-  return {
+  request out{
       .in = in,
       .spec = spec,
       .needs = {spec.vcpus(), spec.memory_bytes(), disk_bytes_of(spec)},
@@ -282,6 +295,29 @@ request make_request(const inventory& in, const pb::VmSpec& spec, const plan_opt
       .seed = options.seed,
       .members = std::nullopt,
   };
+  if (grouped && !p.spread().empty() && in.level >= start_order_level) count_zones(out);
+  return out;
+}
+
+std::string_view zone_of(const pb::Node& node, std::string_view label) noexcept {
+  const auto* value = label_of(node, label);
+  return value == nullptr ? std::string_view{} : *value;
+}
+
+std::uint32_t zone_members(const request& r, const node_usage& n) noexcept {
+  const auto zone = r.zones.find(zone_of(*n.facts, r.spread));
+  return zone == r.zones.end() ? 0 : zone->second;
+}
+
+void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision) {
+  const auto r = make_request(in, vm.spec(), {.resident = seat_of(vm)});
+  if (r.spread.empty()) return;
+  decision.set_spread(std::string{r.spread});
+  for (auto& candidate : *decision.mutable_candidates())
+    if (const auto* n = in.find(node_id{candidate.node()})) {
+      candidate.set_zone(std::string{zone_of(*n->facts, r.spread)});
+      candidate.set_zone_vms(zone_members(r, *n));
+    }
 }
 
 resources used_without(const request& r, const node_usage& n) noexcept {

@@ -3,9 +3,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "messages/cluster.pb.h"
@@ -49,6 +51,10 @@ struct request {
   std::uint64_t seed;
   /// Of the group on the node that is asked about, where it is not as the inventory says.
   std::optional<std::uint32_t> members;
+  /// The label by whose values the group is spread; empty: it is not.
+  std::string_view spread = {};
+  /// By those values, the group's other VMs on nodes that are up.
+  std::map<std::string_view, std::uint32_t> zones = {};
 };
 
 [[nodiscard]] request make_request(const inventory& in, const pb::VmSpec& spec,
@@ -58,6 +64,12 @@ struct request {
 [[nodiscard]] resources used_without(const request& r, const node_usage& n) noexcept;
 /// Members of the request's group on the node, without the VM itself.
 [[nodiscard]] std::uint32_t group_members(const request& r, const node_usage& n);
+/// The node's value of that label. Nodes without it are one zone, as for copies of disks.
+[[nodiscard]] std::string_view zone_of(const pb::Node& node, std::string_view label) noexcept;
+/// Members of the request's group in the node's zone, without the VM itself.
+[[nodiscard]] std::uint32_t zone_members(const request& r, const node_usage& n) noexcept;
+/// Says of each candidate of a decision about that VM which zone it is in, and who else is there.
+void explain_zones(const inventory& in, const pb::Vm& vm, pb::Decision& decision);
 /// Whether the VM's disk is there, or nowhere yet.
 [[nodiscard]] bool is_home(const request& r, node_id node) noexcept;
 /// The node that the VM is to leave. One that has left is not worth a word, unless the request

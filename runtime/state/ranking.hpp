@@ -15,7 +15,8 @@
 // next: a turn moves the bound, not the scores.
 //
 // Does not move on: where reasons are wanted of nodes that do not fit, or nothing fits (what would
-// help may depend on any node), or more has changed than the inventory knows or a scan is worth.
+// help may depend on any node), or more has changed than the inventory knows or a scan is worth, or
+// a VM on one node changes the scores of its whole zone (`--spread`).
 #pragma once
 
 #include <cstddef>

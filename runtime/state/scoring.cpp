@@ -13,6 +13,7 @@ namespace {
 // Scores are counted in millionths, so that every build orders them the same.
 constexpr std::int64_t one = 1'000'000;
 constexpr std::int64_t last_resort = 1'000'000 * one;  // a node that gave the VM up
+constexpr std::int64_t zone_members_max = 999;         // more weigh no more
 
 struct pair_of_amounts {
   std::uint64_t used_after;
@@ -71,10 +72,13 @@ std::int64_t base_score(const request& r, const node_usage& n) noexcept {
 std::int64_t penalty(const request& r, const node_usage& n) noexcept {
   const auto gave_up = std::ranges::find(r.avoid, n.id.value());
   std::int64_t out = gave_up == r.avoid.end() ? 0 : last_resort * (gave_up - r.avoid.begin() + 1);
+  // Sharing a node is worse than sharing a zone, with however many.
+  const std::int64_t zone_weight = r.spread.empty() ? 1 : zone_members_max + 1;
   if (r.soft && !r.group.empty()) {
     const auto here = group_members(r, n);
-    if (here >= r.max_per_node) out += (here - r.max_per_node + 1) * one;
+    if (here >= r.max_per_node) out += (here - r.max_per_node + 1) * zone_weight * one;
   }
+  if (!r.spread.empty()) out += std::min<std::int64_t>(zone_members(r, n), zone_members_max) * one;
   return out;
 }
 

@@ -8,6 +8,7 @@
 #include "runtime/state/copies.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
 
 namespace blixard::state {
@@ -159,12 +160,27 @@ checked check_copies(const pb::VmSpec& s) {
                  "leave --copies out");
 }
 
+checked check_order_and_spread(const pb::VmSpec& s) {
+  const auto& p = s.placement();
+  if (!p.spread().empty() && p.anti_affinity_group().empty())
+    return invalid("only the VMs of a group can be spread", "give --anti-affinity GROUP, too");
+  if (p.spread().size() > spec_limits::label_bytes)
+    return invalid("the label to spread by is longer than 1 KiB");
+  if (s.after_size() > after_max_names)
+    return invalid("a VM starts after " + std::to_string(after_max_names) + " others at most");
+  for (const auto& name : s.after())
+    if (!is_dns_label(name))
+      return invalid("the VM to start after, " + quote(name) + "," + name_rule);
+  return {};
+}
+
 checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
   if (level == 0) return {};
   return check_images(s.qemu())
       .and_then([&] { return check_command(s.process()); })
       .and_then([&] { return check_times(s); })
       .and_then([&] { return check_copies(s); })
+      .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return check_first_boot(s); });
 }
 

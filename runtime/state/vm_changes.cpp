@@ -16,9 +16,9 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
 /// From set_all_level on.
-constexpr std::array<std::uint32_t, 5> changeable_too{
-    spec::kQemuFieldNumber, spec::kCopiesFieldNumber, spec::kCopyLagSecondsFieldNumber,
-    spec::kNicsFieldNumber, spec::kPublishFieldNumber};
+constexpr std::array<std::uint32_t, 6> changeable_too{
+    spec::kAfterFieldNumber,          spec::kQemuFieldNumber, spec::kCopiesFieldNumber,
+    spec::kCopyLagSecondsFieldNumber, spec::kNicsFieldNumber, spec::kPublishFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -73,6 +73,7 @@ void change_placement(spec& of, const pb::VmSet& request) {
     to.set_anti_affinity_group(from.anti_affinity_group());
   if (given(p::kMaxPerNodeFieldNumber)) to.set_max_per_node(from.max_per_node());
   if (given(p::kSoftFieldNumber)) to.set_soft(from.soft());
+  if (given(p::kSpreadFieldNumber)) to.set_spread(from.spread());
   if (given(p::kConstraintsFieldNumber)) to.clear_constraints();
   drop(*to.mutable_constraints(), request.without().placement().constraints(), same_key);
   to.mutable_constraints()->MergeFrom(from.constraints());
@@ -141,6 +142,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   if (anew(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
   // Nothing can be behind where there is one copy.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
+  if (anew(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
   if (anew(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
   if (anew(spec::kPublishFieldNumber)) to.clear_publish();
   drop(*to.mutable_publish(), request.without().publish(), same_port);

@@ -13,6 +13,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/words/reasons.hpp"
@@ -162,6 +163,10 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
                             {"show", " says what that one is: choose another name, or delete it",
                              "choose another name, or see `vm show`"}));
   }
+  if (returns)
+    leave_out_circles(w.vms_and_nodes, spec);
+  else if (w.level() >= start_order_level && !may_start_after(w.vms_and_nodes, {}, spec, answer))
+    return false;
   if (w.vms_and_nodes.vms().size() >= limits::vms_max)
     return no(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit");
   if (w.level() != 0 && spec.disk_bytes() != 0 &&

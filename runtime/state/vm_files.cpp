@@ -140,6 +140,8 @@ node_id seat_of(const pb::Vm& vm) noexcept {
   if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
     return node_id{vm.node()};
   const auto& copies = vm.disks(0).copies();
+  // Several that wait for one node with room for some of them would stand in each other's way.
+  if (const node_id lost{vm.left_behind().node()}; lost && is_good_on(copies, lost)) return lost;
   const auto good = std::ranges::find(copies, pb::Disk::COPY_IN_SYNC, state_of);
   return node_id{good == copies.end() ? 0 : good->node()};
 }

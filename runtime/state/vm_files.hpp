@@ -47,8 +47,9 @@ void make_disks(pb::Vm& vm, std::string_view id);
 /// their nodes are there, it is at home on those that are missing.
 [[nodiscard]] std::vector<std::uint64_t> homes_of(const pb::Vm& vm, const inventory& in);
 
-/// The node that keeps a place for it: the one that it is assigned to, else the first with a good
-/// copy of its disk, so that it finds room when it comes back. 0: none.
+/// The node that keeps a place for it: the one that it is assigned to, else one with a good copy of
+/// its disk, so that it finds room when it comes back: the node that it has lost, or the first. 0:
+/// none.
 [[nodiscard]] node_id seat_of(const pb::Vm& vm) noexcept;
 
 /// A VM of the first release has its disks where it is, and has written there if it ever came up.

@@ -2,7 +2,6 @@
 
 #include <vector>
 
-#include "runtime/base/planted.hpp"
 #include "runtime/state/fleet.hpp"
 
 namespace blixard::state {
@@ -45,7 +44,7 @@ std::vector<std::string> attached_to(const pb::Vm* vm) {
 }  // namespace
 
 place_in_line place_in_line::of(const pb::Vm& vm) noexcept {
-  return {planted(bug::placed_by_id) ? 0 : -std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
+  return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
 }
 
 void seat_index::update(const pb::Vm* old, const pb::Vm* now) {

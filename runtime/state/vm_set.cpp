@@ -1,7 +1,7 @@
 // `vm set`: a VM that is there gets another spec (vm_changes.hpp).
 //
-//   at once             labels, priority, restart policy, stop timeout, published ports, and how
-//                       many copies a disk has that has some
+//   at once             labels, priority, restart policy, stop timeout, published ports, which
+//                       VMs it starts after, and how many copies a disk has that has some
 //   at its next start   the rest, as long as something of it runs
 //
 // Of vcpus, memory and ports a node takes over what it can while the VM runs
@@ -27,6 +27,7 @@
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/start_after.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_changes.hpp"
@@ -291,6 +292,9 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     return false;
   }
   if (!sets_all) return true;
+  if (!std::ranges::equal(before.after(), to.after()) &&
+      !may_start_after(vms_and_nodes, before, to, answer))
+    return false;
   const bool is_connected_anew =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
   // Who takes a change back gets the address again with which the VM runs.

@@ -21,6 +21,7 @@
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
@@ -117,7 +118,9 @@ bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decisi
   const bool holds = proposed.node() != 0 &&
                      (alone || proposed.inventory_version() == in.version.value()) &&
                      fits(in, spec, node_id{proposed.node()}, options);
-  if (!holds) verdict = choose_again(in, spec, proposed, options);
+  // The candidates of a burst may all be in the zone that the first one has just gone to.
+  const bool spreads = level() >= start_order_level && !spec.placement().spread().empty();
+  if (!holds && !spreads) verdict = choose_again(in, spec, proposed, options);
   if (!holds && verdict.node() == 0) verdict = plan(in, spec, options);
   const auto& decision = holds ? proposed : verdict;
   if (decision.node() == 0 && vm.outgrown() && find_node_as_it_was(vm, options)) return true;

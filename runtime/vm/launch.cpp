@@ -321,6 +321,7 @@ desired_state desired_of(const pb::Vm& vm) {
   d.generation = vm.generation();
   d.restarts = vm.restarts();
   d.force = vm.force_stop();
+  d.waits_for = vm.waits_for();
   const auto& policy = vm.spec().restart();
   if (policy.has_max_restarts()) d.policy.max_restarts = policy.max_restarts();
   if (policy.backoff_seconds() != 0) d.policy.backoff_ms = policy.backoff_seconds() * 1000ULL;

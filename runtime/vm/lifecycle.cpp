@@ -256,7 +256,19 @@ bool lifecycle::step_ended() {
   return true;
 }
 
+bool lifecycle::waits_its_turn(std::uint64_t now_ms) {
+  if (why_.code() == pb::Why::STARTS_AFTER) why_.Clear();
+  if (desired_->waits_for.empty()) return false;
+  if (!turn_ms_) turn_ms_ = now_ms + limits_.waits_for_ms;
+  if (now_ms >= *turn_ms_) return false;
+  why_ = make_reason(pb::Why::STARTS_AFTER, {}, {desired_->waits_for});
+  deadline_ = turn_ms_;
+  return true;
+}
+
 bool lifecycle::step_absent(std::uint64_t now_ms) {
+  if (turn_ms_) deadline_.reset();
+  if (!wants_up()) turn_ms_.reset();
   if (wants_end()) {
     if (desired_->state == want::deleted) act(action::remove);
     enter(condition::gone);
@@ -271,6 +283,8 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
     why_ = make_reason(outlived_lease_ ? pb::Why::LEASE_ENDED : pb::Why::WAITS_FOR_LEASE);
     return false;
   }
+  if (waits_its_turn(now_ms)) return false;
+  turn_ms_.reset();
   outlived_lease_ = false;
   honoured_ = desired_->restarts;
   deadline_ = now_ms + limits_.start_deadline_ms;

@@ -107,6 +107,7 @@ class supervisor::impl final : public vm_environment {
   std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
   std::optional<lease_page> lease_;
   std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // the loop's thread only
+  std::map<std::uint64_t, std::uint32_t> priorities_;  // of those, as far as the cluster has said
 
   std::mutex mutex_;  // protects what follows; held for a move
   std::vector<std::function<void(impl&, std::uint64_t)>> posted_;
@@ -222,16 +223,21 @@ void supervisor::impl::take_posted(std::uint64_t now_ms) {
 }
 
 void supervisor::impl::on_time(std::uint64_t now_ms) {
+  std::multimap<std::uint32_t, vm_entry*, std::greater<>> with_the_lease;  // they start by priority
   for (auto& [id, entry] : entries_) {
-    const auto t = entry->deadline();
-    if ((t && *t <= now_ms) || entry->waits_for_lease()) entry->on_time(now_ms);
+    if (entry->waits_for_lease())
+      with_the_lease.emplace(priorities_[id], entry.get());
+    else if (const auto t = entry->deadline(); t && *t <= now_ms)
+      entry->on_time(now_ms);
   }
+  for (const auto& [priority, entry] : with_the_lease) entry->on_time(now_ms);
 }
 
 void supervisor::impl::sweep() {
   std::erase_if(entries_, [this](const auto& item) {
     if (!item.second->is_gone()) return false;
     store_.let_go(vm_id{item.first});
+    priorities_.erase(item.first);
     return true;
   });
 }
@@ -246,6 +252,7 @@ void supervisor::impl::look_for_strangers() {
 void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
                                    std::uint64_t now_ms) {
   const std::uint64_t id = vm->id();
+  priorities_[id] = vm->spec().priority();
   auto& entry = entries_[id];
   // One that is gone but not swept yet makes room for a new one.
   if (!entry || entry->is_gone())

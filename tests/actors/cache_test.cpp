@@ -5,6 +5,7 @@
 
 #include "actors/planner.hpp"
 #include "runtime/state/machine.hpp"
+#include "runtime/state/survey.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {
@@ -60,7 +61,9 @@ struct cached : surroundings {
     to.planner = system.spawn<planner>(to, facts);
   }
   void place(place_vm vm) {
-    caf::anon_send(to.planner, places_wanted{{std::move(vm)}, machine.inventory()});
+    const auto nodes = std::make_shared<state::inventory>(*machine.inventory());
+    ++nodes->sums.vms[pb::PHASE_PENDING];  // it is made up
+    caf::anon_send(to.planner, places_wanted{{std::move(vm)}, nodes});
     run();
   }
   /// What was proposed, in order.
@@ -243,6 +246,23 @@ TEST(cache_actor, what_is_no_create_is_refused) {
   ASSERT_EQ(c.seen.answers.size(), 1U);
   EXPECT_EQ(answer_in(c.seen.answers[0].frame).error(),
             static_cast<std::uint32_t>(errc::invalid_argument));
+}
+
+TEST(planner_actor, surveys_a_large_cluster_for_the_status) {
+  cached c;
+  c.use_the_planner();
+  for (std::uint64_t id = 3; id <= 40; ++id) c.register_node(id);
+  auto web = cached::create_command("web");
+  web.mutable_vm_create()->mutable_spec()->mutable_placement()->set_node(1);
+  c.apply(web);
+  const auto question = std::make_shared<reserve_question>(reserve_question{
+      c.machine.for_hosts(), c.machine.applied_index(), std::make_shared<latest_survey>()});
+  EXPECT_EQ(survey_for_status(*question), nullptr) << "the loop does not make it";
+  caf::anon_send(c.to.planner, reserve_wanted{question});
+  c.run();
+  const auto survey = survey_for_status(*question);
+  ASSERT_NE(survey, nullptr);
+  EXPECT_EQ(survey->shown(question->of, {}, {}).nodes(0).counts(pb::Fate::PINNED), 1U);
 }
 
 TEST(planner_actor, sends_back_what_it_found) {

@@ -5,7 +5,7 @@ if(BLIXARD_TOGETHER)
   blixard_together(sim_sources
     "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
-    "driver_tasks.cpp task_model.cpp"
+    "driver_tasks.cpp failover.cpp task_model.cpp"
     "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
     "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
 endif()
@@ -75,6 +75,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task
+      placed_by_id room_given_twice
       ${founding_bugs} ${rights_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})

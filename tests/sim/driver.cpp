@@ -68,7 +68,7 @@ void driver::tick() {
   member_->tick();
   keys_.leader_is(core().lead(), now_ns());
   create_vms();
-  own_vms();
+  if (!common_.as_foreseen) own_vms();
   do_duties();
   renew_lease();
   run_vms();

@@ -4,6 +4,7 @@
 
 #include "messages/cluster.pb.h"
 #include "runtime/consensus/opening.hpp"
+#include "runtime/consensus/place_command.hpp"
 #include "runtime/storage/packing.hpp"
 #include "tests/sim/driver.hpp"
 
@@ -241,8 +242,13 @@ std::uint64_t driver::any_ready_node() {
   return ready.empty() ? 0 : ready[world_.chance().below(ready.size())];
 }
 
-/// The planner's part.
+/// The planner's part. As a rule it names any node, so that apply has to check it.
 void driver::place(std::vector<consensus::place_vm>&& vms) {
+  if (common_.as_foreseen) {
+    for (const auto& c : consensus::place_commands(*machine().inventory(), vms))
+      propose_own(bytes_of(c));
+    return;
+  }
   for (const auto& wanted : vms) {
     const auto node = any_ready_node();
     if (node == 0) return;

@@ -39,6 +39,7 @@ void world::end() {
   for (const auto until = now_ + patience;
        tasks_ && generation() == 0 && tasks_->has_job_of(healed); step())
     if (now_ > until) throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
+  expect_foreseen_failure();
 }
 
 void world::heal() {

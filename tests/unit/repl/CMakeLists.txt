@@ -1,4 +1,4 @@
-blixard_test(repl_grammar_test SOURCES answers_test.cpp build_test.cpp cluster_tasks_test.cpp format_list_test.cpp format_test.cpp
+blixard_test(repl_grammar_test SOURCES answers_test.cpp build_test.cpp cluster_plan_test.cpp cluster_tasks_test.cpp format_list_test.cpp format_test.cpp
   grammar_test.cpp hints_test.cpp hotpaths_test.cpp node_names_test.cpp
   LINK blixard_repl nlohmann_json::nlohmann_json)
 target_compile_definitions(repl_grammar_test PRIVATE

@@ -266,7 +266,7 @@ TEST(text, a_vm_shows_the_placement_that_was_asked_for_and_json_all_of_it) {
     EXPECT_EQ(plain.find(field), std::string::npos) << plain;
   EXPECT_EQ(shown(a, "vm show web")["result"]["placement"],
             json::parse(R"({"strategy":"most_available","node":0,"require":[],"anti_affinity":"",
-                            "max_per_node":0,"soft":false})"));
+                            "max_per_node":0,"soft":false,"spread":""})"));
 
   pb::Command command;
   const auto inv = command_with_placement();
@@ -284,7 +284,7 @@ TEST(text, a_vm_shows_the_placement_that_was_asked_for_and_json_all_of_it) {
   const auto vm = shown(a, "vm show web")["result"];
   EXPECT_EQ(vm["placement"], json::parse(R"({"strategy":"round_robin","node":2,
       "require":["zone=a","gpu","!old","disk!=hdd"],"anti_affinity":"db","max_per_node":2,
-      "soft":true})"));
+      "soft":true,"spread":""})"));
   EXPECT_EQ(vm["preemptible"], false);
 }
 

@@ -97,6 +97,19 @@ struct vm_requests : ::testing::Test {
   [[nodiscard]] const pb::VmSpec& created() const { return commands.back().vm_create().spec(); }
 };
 
+TEST_F(vm_requests, an_order_or_zones_are_asked_only_of_members_that_know_them) {
+  level = 1;
+  for (const auto* line : {"vm create web9 --after web1", "vm create web9 --like web1 --after web1",
+                           "vm create web9 --anti-affinity web --spread zone",
+                           "vm set web1 --no-after", "cluster plan --fail 1"})
+    EXPECT_EQ(run(line).failure.code, errc::unsupported) << line;
+  EXPECT_TRUE(commands.empty());
+  level = 2;
+  ASSERT_TRUE(run("vm create web9 --after web1", {"me", 7}).ok());
+  EXPECT_EQ(created().after(0), "web1");
+  EXPECT_EQ(ids[0].client, "me");
+}
+
 TEST_F(vm_requests, a_vm_like_another_one_has_what_that_was_asked_for) {
   ASSERT_TRUE(run("vm create web9 --like web1", {"me", 7}).ok());
   ASSERT_EQ(commands.size(), 1u);

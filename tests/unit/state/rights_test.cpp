@@ -303,8 +303,9 @@ TEST_F(locked, lists_have_nothing_of_other_tenants_on_any_page) {
   for (const std::string q :
        {"vm_list {}", "vm_list { limit: 1 }", "vm_list { tenant: 'crm' }", "disk_list { limit: 1 }",
         "quota_list { limit: 1 }", "rule_list { limit: 1 }", "image_list { limit: 1 }",
-        "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}", "node_show { id: 1 }",
-        "access_list {}", "token_list {}", "complete { what: VMS }", "complete { what: KEYS }"}) {
+        "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}",
+        "cluster_plan { fail: 1 }", "node_show { id: 1 }", "access_list {}", "token_list {}",
+        "complete { what: VMS }", "complete { what: KEYS }"}) {
     EXPECT_THAT(asks("admin-all", q).DebugString(), HasSubstr("crm")) << q;
     const auto a = asks("admin-shop", q);
     EXPECT_EQ(code_of(a), errc::ok) << q;

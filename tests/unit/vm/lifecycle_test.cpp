@@ -40,6 +40,38 @@ TEST_F(vm_lifecycle, nothing_happens_before_a_wish) {
   EXPECT_EQ(life_.now(), condition::absent);
 }
 
+TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_comes_before_it) {
+  auto wanted = wish(want::running);
+  wanted.waits_for = "db";
+  life_.desire(wanted, 0);
+  EXPECT_TRUE(life_.take_actions().empty());
+  EXPECT_EQ(life_.reason(), "waiting until VM 'db' runs");
+  wanted.waits_for.clear();
+  life_.desire(wanted, 50);
+  EXPECT_EQ(life_.take_actions(), actions{action::start});
+  EXPECT_EQ(life_.reason(), "");
+  life_.started(100);
+  wanted.waits_for = "db";
+  life_.desire(wanted, 200);
+  EXPECT_EQ(life_.now(), condition::running) << "only starts wait";
+}
+
+TEST_F(vm_lifecycle, a_start_waits_five_minutes_at_most_and_anew_after_a_stop) {
+  wish_.waits_for = "db";
+  life_.desire(wish(want::running), 0);
+  life_.desire(wish(want::stopped), 500);
+  EXPECT_EQ(life_.deadline(), std::nullopt);
+  life_.desire(wish(want::running), 1000);
+  life_.lease(false, 2000);
+  EXPECT_EQ(life_.deadline(), std::nullopt);
+  life_.lease(true, 3000);
+  EXPECT_EQ(life_.deadline(), 301'000U);
+  life_.tick(300'999);
+  EXPECT_TRUE(life_.take_actions().empty());
+  life_.tick(301'000);
+  EXPECT_EQ(life_.take_actions(), actions{action::start});
+}
+
 TEST_F(vm_lifecycle, running_starts_once_and_has_a_deadline) {
   life_.desire(wish(want::running), 1000);
   EXPECT_EQ(life_.take_actions(), actions{action::start});

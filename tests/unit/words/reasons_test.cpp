@@ -220,6 +220,8 @@ TEST(words, there_are_some_for_every_code) {
   for (const auto& [why, text] : released()) known.insert(why.code());
   for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
     known.insert(of_events);  // events_test.cpp
+  EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
+  known.insert(reason::STARTS_AFTER);
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i)
     EXPECT_TRUE(known.contains(codes->value(i)->number()))

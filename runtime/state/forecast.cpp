@@ -1,0 +1,228 @@
+// See forecast.hpp.
+#include "runtime/state/forecast.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <string>
+#include <utility>
+
+#include "messages/vm_copies.hpp"
+#include "runtime/base/planted.hpp"
+#include "runtime/state/copy_places.hpp"
+#include "runtime/state/node_names.hpp"
+#include "runtime/state/vm_files.hpp"
+#include "runtime/words/reasons.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr plan_options only_the_best{.listed_max = 1, .rejected_max = 0};
+
+bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, std::uint64_t node) {
+  return std::binary_search(ascending.begin(), ascending.end(), node);
+}
+
+pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
+  pb::Fate out;
+  out.set_tenant(vm.spec().tenant());
+  out.set_name(vm.spec().name());
+  out.set_priority(vm.spec().priority());
+  out.set_what(what);
+  out.set_from(vm.node());
+  out.set_to(to);
+  return out;
+}
+
+void say_what_helps(const pb::Decision& verdict, const words::namer& names, pb::Fate& out) {
+  *out.mutable_fixes() = verdict.fixes();
+  out.set_note(words::say_fixes(verdict.fixes(), limits::level, names));
+}
+
+}  // namespace
+
+bool gets_a_node(const pb::Fate& fate) noexcept {
+  return fate.what() == pb::Fate::STARTS || fate.what() == pb::Fate::MOVES;
+}
+
+voters::voters(const inventory& in, const eyes& see) {
+  if (!see) return;
+  in.nodes.for_each([&](const node_usage& n) {
+    const auto seen = see(n.id);
+    if (!seen.votes) return;
+    ++all_;
+    if (does_answer(*n.facts, seen) && !seen.recovering) answering_.push_back(n.id);
+  });
+}
+
+bool voters::answers(node_id node) const { return std::ranges::binary_search(answering_, node); }
+
+void voters::count(pb::Forecast& out) const {
+  const auto gone = std::count_if(out.off().begin(), out.off().end(),
+                                  [this](std::uint64_t node) { return answers(node_id{node}); });
+  out.set_voters(all_);
+  out.set_voters_left(static_cast<std::uint32_t>(std::ssize(answering_) - gone));
+}
+
+forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms)
+    : play_(nodes), question_(std::move(question)) {
+  std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return place_in_line::of(*vm); });
+  vms_.resize(vms.size());
+  for (std::size_t i = 0; i < vms.size(); ++i) vms_[i].was = std::move(vms[i]);
+}
+
+bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
+  if (vm.desired() == pb::DESIRED_DELETED) return false;
+  if (is_pending(vm) && !question.add().empty()) return true;
+  if (is_among(question.fail(), vm.node()) || is_among(question.drain(), vm.node())) return true;
+  return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [&](const auto& copy) {
+    return is_among(question.drain(), copy.node());
+  });
+}
+
+bool forecast::go_on() {
+  while (stage_ != stage::done && next_ == steps_of(stage_)) {
+    stage_ = static_cast<stage>(static_cast<int>(stage_) + 1);
+    next_ = 0;
+  }
+  if (stage_ == stage::done) return false;
+  step(stage_, next_++);
+  return true;
+}
+
+std::size_t forecast::steps_of(stage s) const {
+  switch (s) {
+    case stage::add:
+      return static_cast<std::size_t>(question_.add_size());
+    case stage::wait:
+      return question_.add().empty() ? 0 : vms_.size();
+    case stage::cordon:
+      return static_cast<std::size_t>(question_.drain_size());
+    case stage::move:
+    case stage::copy:
+      return question_.drain().empty() ? 0 : vms_.size();
+    case stage::fail:
+      return static_cast<std::size_t>(question_.fail_size());
+    case stage::lose:
+    case stage::start:
+      return question_.fail().empty() ? 0 : vms_.size();
+    case stage::done:
+      break;
+  }
+  return 0;
+}
+
+void forecast::step(stage s, std::size_t n) {
+  switch (s) {
+    case stage::add:
+      return add(question_.add(static_cast<int>(n)));
+    case stage::wait:
+      if (is_pending(vms_[n].now())) start(vms_[n]);
+      return;
+    case stage::cordon:
+      return play_.drain(node_id{question_.drain(static_cast<int>(n))});
+    case stage::move:
+      return move(vms_[n]);
+    case stage::copy:
+      return move_copies(vms_[n]);
+    case stage::fail:
+      return play_.fail(node_id{question_.fail(static_cast<int>(n))});
+    case stage::lose:
+      return lose(vms_[n]);
+    case stage::start:
+      if (vms_[n].lost_its_node && is_pending(vms_[n].now())) start(vms_[n]);
+      return;
+    case stage::done:
+      return;
+  }
+}
+
+/// It gets the first id above all that are known, as a rule.
+void forecast::add(const pb::WhatIf::NewNode& node) {
+  std::uint64_t id = added_.empty() ? 0 : added_.back();
+  if (id == 0) play_.nodes().nodes.for_each([&](const node_usage& n) { id = n.id.value(); });
+  while (id == 0 || play_.nodes().find(node_id{id}) != nullptr) ++id;
+  play_.add(node_id{id}, node);
+  added_.push_back(id);
+}
+
+void forecast::start(subject& vm) {
+  auto options = only_the_best;
+  if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};  // its return is no advice
+  const auto decision = plan_of_start(play_.nodes(), vm.now(), options);
+  if (decision.node() == 0) {
+    vm.fate = without_node(vm, decision);
+    return;
+  }
+  vm.fate = fate_of(*vm.was, pb::Fate::STARTS, decision.node());
+  if (!planted(bug::room_given_twice)) play_.start(vm.to_change(), node_id{decision.node()});
+}
+
+pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) const {
+  const auto& in = play_.nodes();
+  const auto names = names_of(in);
+  const auto is_away = [&](std::uint64_t node) {
+    const auto* n = in.find(node_id{node});
+    return n == nullptr || !is_healthy(*n->facts);
+  };
+  const auto homes = homes_of(vm.now(), in);
+  auto out = fate_of(*vm.was, pb::Fate::NO_ROOM);
+  if (const auto pinned = vm.now().spec().placement().node(); pinned != 0 && is_away(pinned)) {
+    out.set_what(pb::Fate::PINNED);
+    out.set_note("it runs only on node " + names(pinned));
+  } else if (!homes.empty() && std::ranges::all_of(homes, is_away)) {
+    out.set_what(pb::Fate::WAITS_FOR_DISK);
+    out.set_note("no node that is left has an up-to-date copy");
+  } else {
+    say_what_helps(verdict, names, out);
+  }
+  return out;
+}
+
+/// As copy_requests::drain (runtime/consensus).
+void forecast::move(subject& vm) {
+  const auto& now = vm.now();
+  if (!is_among(question_.drain(), now.node())) return;
+  const auto names = names_of(play_.nodes());
+  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
+  if (const auto binds = what_binds(now); !binds.empty())
+    return vm.fate->set_note("it " + std::string{binds} + " node " + names(now.node()));
+  const auto decision = plan_of_move(play_.nodes(), now, only_the_best);
+  const node_id to{now.move_to() != 0 ? now.move_to() : decision.node()};
+  if (!to) return say_what_helps(decision, names, *vm.fate);
+  if (now.desired() == pb::DESIRED_STOPPED && can_be_copied(now) && !is_good_on(now, to))
+    return vm.fate->set_note("it is stopped, and no node with a copy of its disk can take it");
+  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, to.value());
+  play_.move(vm.to_change(), to);
+}
+
+void forecast::move_copies(subject& vm) {
+  if (!is_copied(vm.now())) return;
+  play_.settle_copies(vm.to_change());
+  const auto& now = vm.now();
+  for (const auto& copy : now.disks(0).copies()) {
+    if (copy.node() == now.node() || !is_among(question_.drain(), copy.node())) continue;
+    auto fate = fate_of(now, pb::Fate::COPY_STAYS);
+    fate.set_from(copy.node());
+    fate.set_note(now.phase() == pb::PHASE_RUNNING ? "no other node can have a copy"
+                                                   : "a copy is made only while the VM runs");
+    copies_.push_back({std::move(fate), vm.was});
+  }
+}
+
+void forecast::lose(subject& vm) {
+  if (!is_among(question_.fail(), vm.now().node())) return;
+  play_.lose_node(vm.to_change());
+  vm.lost_its_node = true;
+}
+
+std::vector<forecast::outcome> forecast::take() {
+  std::vector<outcome> out;
+  for (auto& vm : vms_)
+    if (vm.fate) out.push_back({std::move(*vm.fate), vm.was});
+  std::ranges::move(copies_, std::back_inserter(out));
+  std::stable_partition(out.begin(), out.end(),
+                        [](const outcome& o) { return !gets_a_node(o.fate); });
+  return out;
+}
+
+}  // namespace blixard::state

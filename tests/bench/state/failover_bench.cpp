@@ -1,0 +1,101 @@
+// What it costs to know whether one host may fail, and to place the VMs of one that has.
+//
+// Arguments: nodes, VMs. No VM has a disk, so each is weighed against every node: the worst case.
+#include <benchmark/benchmark.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+
+#include "messages/cluster.pb.h"
+#include "messages/proto.hpp"
+#include "runtime/consensus/place_command.hpp"
+#include "runtime/consensus/place_requests.hpp"
+#include "runtime/state/survey.hpp"
+
+namespace blixard::state {
+namespace {
+
+void carry_out(machine& sm, const pb::Command& c) {
+  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, to_slice(c)});
+}
+
+machine cluster_of(const benchmark::State& state) {
+  const auto nodes = static_cast<std::uint64_t>(state.range(0));
+  machine sm;
+  pb::Command c;
+  for (std::uint64_t id = 1; id <= nodes; ++id) {
+    auto& node = *c.mutable_node_register()->mutable_node();
+    node.set_id(id);
+    node.set_incarnation(1);
+    node.set_level(limits::level);
+    node.mutable_capacity()->set_vcpus(64);
+    node.mutable_capacity()->set_memory_bytes(256 * limits::GiB);
+    if (node.backends().empty()) node.add_backends(pb::BACKEND_PROCESS);
+    carry_out(sm, c);
+  }
+  c.mutable_cluster_level()->set_level(limits::level);
+  carry_out(sm, c);
+  auto& create = *c.mutable_vm_create();
+  create.mutable_spec()->mutable_process()->add_argv("/bin/true");
+  for (std::uint64_t i = 0; i < static_cast<std::uint64_t>(state.range(1)); ++i) {
+    create.mutable_spec()->set_name("vm" + std::to_string(i));
+    create.mutable_spec()->set_vcpus(static_cast<std::uint32_t>(1 + i / nodes % 4));
+    create.mutable_spec()->set_priority(static_cast<std::uint32_t>(i * 7 % 1000));
+    create.mutable_decision()->set_node(1 + i % nodes);
+    carry_out(sm, c);
+  }
+  return sm;
+}
+
+/// On the planner, which does other work between two steps.
+void whole_survey(benchmark::State& state) {
+  using clock = std::chrono::steady_clock;
+  const auto sm = cluster_of(state);
+  clock::duration longest{};
+  for (auto _ : state) {
+    survey all{sm.for_hosts(), sm.applied_index()};
+    for (bool more = true; more;) {
+      const auto began = clock::now();
+      more = all.go_on();
+      longest = std::max(longest, clock::now() - began);
+    }
+    std::uint64_t placed = 0;
+    const auto reserve = all.shown(sm.for_hosts(), {}, {});
+    for (const auto& node : reserve.nodes()) placed += node.counts(pb::Fate::STARTS);
+    if (std::cmp_not_equal(placed, state.range(1))) state.SkipWithError("not all VMs were placed");
+  }
+  state.counters["longest_step_us"] = std::chrono::duration<double, std::micro>(longest).count();
+}
+BENCHMARK(whole_survey)->Args({10, 100})->Args({1'000, 10'000})->Unit(benchmark::kMillisecond);
+
+/// On the loop, for each `cluster status`.
+void survey_in_a_status(benchmark::State& state) {
+  const auto sm = cluster_of(state);
+  survey all{sm.for_hosts(), sm.applied_index()};
+  while (all.go_on()) {
+  }
+  for (auto _ : state) benchmark::DoNotOptimize(all.shown(sm.for_hosts(), {}, {}));
+}
+BENCHMARK(survey_in_a_status)
+    ->Args({10, 100})
+    ->Args({1'000, 10'000})
+    ->Unit(benchmark::kMicrosecond);
+
+/// On the planner: one turn of the VMs of nodes that have failed.
+void place_a_turn(benchmark::State& state) {
+  auto sm = cluster_of(state);
+  for (std::uint64_t id = 1; id <= static_cast<std::uint64_t>(state.range(0)) / 10; ++id) {
+    pb::Command c;
+    c.mutable_node_down()->set_node(id);
+    c.mutable_node_down()->set_incarnation(1);
+    carry_out(sm, c);
+  }
+  const auto due = consensus::place_requests{}.due(sm, 0, 1);
+  for (auto _ : state) benchmark::DoNotOptimize(consensus::place_commands(*sm.inventory(), due));
+  state.counters["vms"] = static_cast<double>(due.size());
+}
+BENCHMARK(place_a_turn)->Args({10, 100})->Args({1'000, 10'000})->Unit(benchmark::kMillisecond);
+
+}  // namespace
+}  // namespace blixard::state
