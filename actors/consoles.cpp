@@ -1,12 +1,14 @@
 #include "actors/consoles.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "actors/frames.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/guard/console_input.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/net/loop.hpp"
+#include "runtime/vm/guest_request.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -35,10 +37,33 @@ void consoles::refuse(const console_request& r, const error& e) const {
   caf::anon_send(to_.router, answers{{{r.from, error_answer(r.from.request, e, facts_.self)}}});
 }
 
+/// The supervisor answers from its own thread.
+void consoles::ask_guest(const console_request& r, pb::Query q) const {
+  const auto done = [router = to_.router, from = r.from, index = r.index,
+                     in_term = facts_.flags->term(),
+                     self = facts_.self](tl::expected<pb::Answer, error> result) {
+    pb::Answer a;
+    if (result) {
+      a = std::move(*result);
+    } else {
+      a.set_error(static_cast<std::uint32_t>(result.error().code));
+      a.set_message(result.error().message);
+      a.set_hint(result.error().hint);
+      a.set_retry_after_ms(result.error().retry_after_ms);
+    }
+    a.set_index(index.value());
+    a.set_term(in_term.value());
+    a.set_node(self.value());
+    caf::anon_send(router, answers{{{from, answer_frame(from.request, a)}}});
+  };
+  supervisor_.ask_guest(vm_id{r.vm}, {std::move(q), done});
+}
+
 void consoles::take(const console_request& r) {
   const auto now = net::monotonic_ns();
   pb::Query q;
   if (r.from.is_late(now) || !parse(q, r.query->body())) return;
+  if (q.has_guest_exec() || q.has_guest_file()) return ask_guest(r, std::move(q));
   if (q.has_console_write()) {
     const auto typed = vm::type_into(file_of(r.vm, vm::name_of::typed), q.console_write().data());
     return typed ? answer(r, {}) : refuse(r, typed.error());

@@ -3,6 +3,8 @@
 // Nothing is kept for anybody: a guard writes what its VM prints into bounded files whoever reads
 // them, and a client asks for the next piece when it has shown the one before. So no client can
 // hold a VM up, and one that was away goes on where it was.
+//
+// What people want of a guest's agent comes the same way, and is passed on to the supervisor.
 #pragma once
 
 #include <chrono>
@@ -10,6 +12,7 @@
 #include <vector>
 
 #include "actors/links.hpp"
+#include "messages/cluster.pb.h"
 #include "runtime/guard/console.hpp"
 #include "runtime/vm/supervisor.hpp"
 
@@ -37,6 +40,7 @@ class consoles {
     vm::console_mark seen;  // there was nothing new in that
   };
   [[nodiscard]] std::string file_of(std::uint64_t vm, const char* name) const;
+  void ask_guest(const console_request& r, pb::Query q) const;
   void answer(const console_request& r, vm::console_bytes piece) const;
   void refuse(const console_request& r, const error& e) const;
 

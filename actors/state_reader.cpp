@@ -174,6 +174,8 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kVmLeftLogs, uses::nothing, needs::sees_vm, &state_reader::left_logs},
       rule{q::kConsoleRead, uses::nothing, needs::sees_vm, &state_reader::console},
       rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kGuestExec, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kGuestFile, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
       rule{q::kTop, uses::data, needs::any_role, &state_reader::about_figures},
@@ -557,11 +559,17 @@ void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted,
 }
 
 void state_reader::console(const origin& from, const pb::Query& q, const frame_ptr& frame) {
-  const bool reads = q.has_console_read();
   pb::VmRef vm;
-  vm.set_tenant(reads ? q.console_read().tenant() : q.console_write().tenant());
-  vm.set_name(reads ? q.console_read().name() : q.console_write().name());
-  if (const auto here = vm_here(from, vm, "it has no console", frame))
+  const auto is_about = [&vm](const auto& part) {
+    vm.set_tenant(part.tenant());
+    vm.set_name(part.name());
+  };
+  if (q.has_console_read()) is_about(q.console_read());
+  if (q.has_console_write()) is_about(q.console_write());
+  if (q.has_guest_exec()) is_about(q.guest_exec());
+  if (q.has_guest_file()) is_about(q.guest_file());
+  const bool for_agent = q.has_guest_exec() || q.has_guest_file();
+  if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : "it has no console", frame))
     post(to_.vm,
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }

@@ -47,7 +47,8 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_facts&
       consoles_(to, facts, supervisor),
       resting_(facts, supervisor),
       encodes_(facts.registry->counter<metric::raft_command_encodes>()),
-      lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()) {
+      lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()),
+      unwell_count_(facts.registry->gauge<metric::vm_unwell>()) {
   set_exception_handler(must_not_throw("vm"));
   auto& r = *facts.registry;
   for (int p = 0; p < pb::Phase_ARRAYSIZE; ++p)
@@ -299,6 +300,13 @@ void vm_manager::account(const pb::VmReport_One& r) {
   std::vector<std::size_t> counts(by_phase_.size());
   for (const auto& [vm, phase] : phases_) ++counts[static_cast<std::size_t>(phase)];
   for (std::size_t i = 0; i < counts.size(); ++i) by_phase_[i].set(counts[i]);
+  // Also while it is restarted here.
+  if (r.health() == pb::HEALTH_UNWELL)
+    unwell_.insert(id);
+  else if (r.gone() || r.phase() == pb::PHASE_STOPPED ||
+           (r.phase() == pb::PHASE_RUNNING && r.health() != pb::HEALTH_STARTING))
+    unwell_.erase(id);
+  unwell_count_.set(unwell_.size());
 }
 
 void vm_manager::logs(const logs_request& r) {

@@ -92,10 +92,12 @@ class vm_manager final : public vm_actor::base {
   vm_operations operations_;
   std::map<vm_id, pb::Phase> phases_;  // as last reported
   std::vector<metrics::gauge> by_phase_;
+  std::set<vm_id> unwell_;
   std::vector<metrics::histogram> durations_;
   std::vector<metrics::counter> failures_;
   metrics::counter encodes_;
   metrics::gauge lease_remaining_;
+  metrics::gauge unwell_count_;
   std::vector<metrics::registry::binding> bindings_;
 };
 

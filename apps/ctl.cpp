@@ -20,6 +20,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/repl/format.hpp"
+#include "runtime/repl/guest_output.hpp"
 #include "runtime/repl/task.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
@@ -105,7 +106,11 @@ int show(const repl::command_result& r, const repl::invocation* inv, bool json) 
   else if (inv != nullptr)
     (void)write_out(text_of(r, *inv));
   if (!json && !r.ok()) std::fputs(repl::render_failure(r, inv).c_str(), stderr);
-  return repl::ctl_exit_code(r.failure.code);
+  if (auto errors = json ? std::string{} : repl::errors_of_guest(r); !errors.empty()) {
+    if (::isatty(STDERR_FILENO) == 1) errors = repl::for_terminal(errors);
+    std::fwrite(errors.data(), 1, errors.size(), stderr);
+  }
+  return repl::exit_code_of(r);
 }
 
 /// Asks on the terminal; what is not answered is no.

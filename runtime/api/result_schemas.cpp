@@ -27,6 +27,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm", "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
+    {"Output", "guest_output", "vm exec"},
     {"Lines", "lines", "vm logs|metrics"},
     {"Disk", "disks", "disk show|disk create|disk set|disk detach"},
     {"Image", "images", "image show|image add|snapshot create"},

@@ -1,5 +1,6 @@
 #include "runtime/network/directory.hpp"
 
+#include "messages/vm_health.hpp"
 #include "runtime/guard/tap.hpp"
 #include "runtime/state/networks.hpp"
 
@@ -20,6 +21,7 @@ directory::directory(const picture& all, const host& here) {
   for (const auto& n : all.networks) networks[n->name()] = n.get();
   all.each_vm([&](const pb::Vm& vm) {
     const auto& spec = vm.spec();
+    if (!takes_clients(vm)) not_well_.emplace(spec.tenant(), spec.name());
     for (const auto& nic : vm.nics()) {
       const auto network = networks.find(nic.network());
       const auto address = parse_ipv4(nic.address());
@@ -67,6 +69,7 @@ std::optional<std::vector<ipv4>> directory::look_up(const seat& asker,
   std::vector<ipv4> near;
   std::vector<ipv4> all;
   if (found == names_.end()) return all;
+  if (not_well_.contains(wanted) && wanted != key{asker.tenant, asker.offered.hostname}) return all;
   for (const auto& [network, address] : found->second) {
     all.push_back(address);
     if (network == asker.network) near.push_back(address);

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -37,7 +38,7 @@ class directory {
   /// By the link's name.
   [[nodiscard]] const std::map<std::string, seat>& seats() const noexcept { return seats_; }
   /// The addresses that a name has for whoever sits there: on the same network, where there is one.
-  /// Nothing: it is no name of a VM's kind. Empty: no VM has it.
+  /// Nothing: it is no name of a VM's kind. Empty: no VM has it, or one that is not well.
   [[nodiscard]] std::optional<std::vector<ipv4>> look_up(const seat& asker,
                                                          std::string_view name) const;
   /// The IPv6 addresses beside those, where VMs have them.
@@ -47,6 +48,7 @@ class directory {
   using key = std::pair<std::string, std::string>;  // tenant, name
   std::map<std::string, seat> seats_;
   std::map<key, std::vector<std::pair<std::string, ipv4>>> names_;  // by network
+  std::set<key> not_well_;  // only they themselves find their names
   std::map<ipv4, ipv6> beside_;
 };
 

@@ -9,6 +9,7 @@
 #include <charconv>
 #include <chrono>
 
+#include "messages/vm_health.hpp"
 #include "runtime/network/clouds.hpp"
 #include "runtime/network/conflicts.hpp"
 #include "runtime/network/firewalls.hpp"
@@ -317,6 +318,7 @@ std::set<way_in> host_network::ways_in(bool has_overlay) const {
   if (here_.has_tunnel && !here_.address.empty()) out.insert({{tunnel_port, true}, false});
   if (has_overlay && !here_.address.empty()) out.insert({{overlay_port, true}, false});
   picture_.each_vm([&](const pb::Vm& vm) {
+    if (!takes_clients(vm)) return;
     for (const auto& p : vm.spec().publish())
       out.insert({{static_cast<std::uint16_t>(p.host()), p.udp()}, false});
   });

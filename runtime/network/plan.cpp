@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "messages/vm_health.hpp"
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/ipv6.hpp"
@@ -29,6 +30,7 @@ std::string network_part(const state::vm_item* item) {
   *spec.mutable_labels() = vm.spec().labels();
   *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
   *spec.mutable_publish() = vm.spec().publish();
+  if (!takes_clients(vm)) out.set_health(pb::HEALTH_UNWELL);
   return out.SerializeAsString();
 }
 
@@ -166,6 +168,7 @@ class planner {
     for (const auto& nic : vm.nics()) add_nic(vm, nic);
     out_.forwards = out_.forwards || !vm.spec().publish().empty();
     if (!vm.spec().publish().empty() && !vm.nics(0).address().empty()) add_localhost_way(vm);
+    if (!takes_clients(vm)) return;
     for (const auto& p : vm.spec().publish())
       if (!here_.taken.contains({static_cast<std::uint16_t>(p.host()), p.udp()}))
         out_.published[(p.udp() ? "udp " : "tcp ") + std::to_string(p.host())] =

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "messages/vm_health.hpp"
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/hash_text.hpp"
 #include "runtime/base/hex.hpp"
@@ -145,7 +146,8 @@ class wall_builder {
       const host_port p{static_cast<std::uint16_t>(port), udp};
       if (!here_.taken.contains(p)) to.emplace(p, door{address, guest});
     };
-    for (const auto& p : vm.spec().publish()) add(out_.published, p.host(), p.udp(), p.guest());
+    if (takes_clients(vm))
+      for (const auto& p : vm.spec().publish()) add(out_.published, p.host(), p.udp(), p.guest());
     if (node_id{vm.node()} != here_.self || out_.is_6) return;
     for (const auto& p : vm.spec().ports()) add(out_.forwarded, p.host(), false, p.guest());
   }

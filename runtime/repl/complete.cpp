@@ -77,8 +77,11 @@ completion complete_argument(const command_spec& c, std::span<const std::string>
   for (std::size_t i = 0; i < behind.size(); ++i) {
     if (!behind[i].starts_with("-") || behind[i] == "-") {
       const bool rest = !c.args.empty() && c.args.back().rest;
-      if (rest && position + 1 >= c.args.size())
-        return complete_words(behind.subspan(i), std::move(word));
+      if (rest && position + 1 >= c.args.size()) {
+        const bool is_ours = c.args.back().kind == completes::command;
+        return is_ours ? complete_words(behind.subspan(i), std::move(word))
+                       : complete_value(completes::nothing, {}, std::move(word));
+      }
       ++position;
       continue;
     }

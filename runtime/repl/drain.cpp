@@ -16,6 +16,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_health.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/elsewhere.hpp"
 #include "runtime/repl/procedure.hpp"
@@ -41,7 +42,11 @@ bool boots_its_own_system(const pb::VmSpec& spec) {
 
 bool is_starting(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_PENDING || vm.phase() == pb::PHASE_SCHEDULED ||
-         vm.phase() == pb::PHASE_STARTING;
+         vm.phase() == pb::PHASE_STARTING || vm.health() == pb::HEALTH_STARTING;
+}
+
+bool is_failing(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
 }
 
 /// What has been seen of a VM that leaves the node. Times are this side's.
@@ -55,10 +60,12 @@ class departure {
   /// One look at it, elsewhere. True: nobody waits for it any more.
   bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
     if (!was_well_) return !is_starting(vm);
-    const bool runs = vm.phase() == pb::PHASE_RUNNING;
+    const bool runs = runs_well(vm);
     const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
     crashes_ = vm.crashes();
-    if (has_crashed || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
+    const bool stays_unwell =
+        vm.health() == pb::HEALTH_UNWELL && vm.spec().restart().when() == pb::RESTART_NEVER;
+    if (has_crashed || stays_unwell || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
     if (!runs || has_crashed) runs_since_ms_.reset();
     if (!runs) return false;
     if (!runs_since_ms_) runs_since_ms_ = now_ms;
@@ -79,6 +86,7 @@ class departure {
   void fails(const pb::Vm& vm, std::uint64_t now_ms) {
     if (!fails_since_ms_) fails_since_ms_ = now_ms;
     if (vm.node() != 0) node_ = vm.node();
+    if (!vm.health_reason().empty()) why_ = printable(vm.health_reason());
     if (!vm.reason().empty()) why_ = printable(vm.reason());
     is_lost_ =
         vm.spec().restart().when() == pb::RESTART_NEVER || now_ms - *fails_since_ms_ >= failing_ms;
@@ -267,7 +275,7 @@ class drain final : public procedure {
         vm.desired() == pb::DESIRED_DELETED || (!others_.empty() && what_binds(vm).empty());
     (leaves ? here_ : stay_).add(name);
     if (leaves && left_.size() < items_max)
-      left_.try_emplace(name, vm, vm.phase() != pb::PHASE_FAILED).first->second.still_here(vm);
+      left_.try_emplace(name, vm, !is_failing(vm)).first->second.still_here(vm);
     if (leaves && vm.desired() != pb::DESIRED_DELETED) room_.add_vm(vm.spec());
   }
 
@@ -282,7 +290,8 @@ class drain final : public procedure {
       known = left_.try_emplace(name, vm, true).first;
     }
     auto& seen = known->second;
-    const auto usual_ms = boots_its_own_system(vm.spec()) ? usual_settle_ms : 0;
+    const bool may_fail_soon = boots_its_own_system(vm.spec()) && vm.health() != pb::HEALTH_WELL;
+    const auto usual_ms = may_fail_soon ? usual_settle_ms : 0;
     if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
     if (seen.is_lost() && !lost_)
       lost_ = make_error(errc::invalid_state, name + " does not run" + seen.where_and_why(),

@@ -154,7 +154,8 @@ class reader {
         if (auto ok = take_flag(word); !ok) return tl::unexpected(ok.error());
       } else {
         out_.args.push_back(word);
-        flags_end = flags_end || takes_rest;  // the rest is another command with flags of its own
+        // The rest is another command, with flags of its own.
+        flags_end = flags_end || (takes_rest && out_.args.size() >= spec().args.size());
       }
     }
     if (auto ok = check_count(); !ok) return tl::unexpected(ok.error());

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/vm_health.hpp"
 #include "messages/vm_next.hpp"
 
 namespace blixard::repl {
@@ -138,6 +139,26 @@ constexpr std::array rows{
     row{"--backoff",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.restart().backoff_seconds(), t.restart().backoff_seconds());
+        }},
+    row{"--health",
+        [](const vm_spec& a, const vm_spec& t) {
+          return !has_health_check(a) || asks_the_same(a.health(), t.health());
+        }},
+    row{"--health-interval",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.health().interval_seconds(), t.health().interval_seconds());
+        }},
+    row{"--health-timeout",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.health().timeout_seconds(), t.health().timeout_seconds());
+        }},
+    row{"--health-threshold",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.health().threshold(), t.health().threshold());
+        }},
+    row{"--health-boot",
+        [](const vm_spec& a, const vm_spec& t) {
+          return is_so(a.health().boot_seconds(), t.health().boot_seconds());
         }},
     row{"--stop-timeout",
         [](const vm_spec& a, const vm_spec& t) {

@@ -4,6 +4,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/limits.hpp"
+#include "messages/vm_health.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build.hpp"
 #include "runtime/repl/event.hpp"
@@ -210,7 +211,9 @@ std::vector<request> task::last_words() {
 task::step task::on_wait_reply(command_result r, task_clock now) {
   const auto wanted = outer_.value("--for").value_or("running");
   const auto phase = phase_of(r);
-  if (!phase.empty() && phase == wanted) {
+  // A VM with a health check is up when it is well.
+  const bool is_not_well = phase == "running" && wanted == phase && !runs_well(r.answer->vm());
+  if (!phase.empty() && phase == wanted && !is_not_well) {
     r.failure = {errc::ok, {}, {}, 0};
     return finish(std::move(r));
   }
@@ -222,12 +225,12 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
   // The last look may get no answer in the time that is left: then the one before it tells.
   if (!phase.empty()) {
     seen_phase_ = phase;
-    seen_reason_ = reason_of(r);
+    seen_reason_ = is_not_well ? r.answer->vm().health_reason() : reason_of(r);
     seen_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
   }
   const auto left = left_ms(now);
   if (left > 1) return again_after(std::min(wait_poll_ms, left - 1));
-  auto text = outer_.args[0] + " is not " + wanted + " after " +
+  auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "well" : wanted) + " after " +
               format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
   if (!seen_phase_.empty()) text += ", it is " + seen_phase_;
   if (!seen_reason_.empty()) text += ": " + seen_reason_;

@@ -80,7 +80,12 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_togeth
 constexpr std::uint32_t newer_flags_level = 2;
 
 /// Members of earlier releases would leave out what it asks for, without a word.
-bool has_newer_flags(const invocation& i) { return i.has("--after") || i.has("--spread"); }
+bool has_newer_flags(const invocation& i) {
+  return std::ranges::any_of(i.flags, [](const auto& flag) {
+    return flag.first == "--after" || flag.first == "--spread" ||
+           flag.first.starts_with("--health");
+  });
+}
 
 class vm_creation final : public procedure {
  public:

@@ -10,6 +10,7 @@
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/image.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -106,6 +107,11 @@ constexpr std::array all_flags{
     flag_spec{.name = "--backoff",
               .value = "S",
               .help = "seconds before the first restart; doubles each time [5]"},
+    health_flag,
+    health_interval,
+    health_timeout,
+    health_threshold,
+    health_boot,
     flag_spec{.name = "--stop-timeout",
               .value = "S",
               .help = "seconds to shut down [90]; at most 30 min if its host shuts down"},
@@ -199,6 +205,12 @@ constexpr std::array changing_flags{
     as_created("--restart"),
     as_created("--restarts"),
     as_created("--backoff"),
+    health_flag,
+    health_interval,
+    health_timeout,
+    health_threshold,
+    health_boot,
+    no_health,
     as_created("--stop-timeout"),
     as_created("--kernel"),
     as_created("--initrd"),
@@ -490,6 +502,7 @@ checked fill_policy(const invocation& i, pb::VmSpec& spec) {
   return put_number(i, "--priority", {0, 1000}, [&](auto n) { spec.set_priority(n); })
       .and_then([&] { return fill_after(i, spec); })
       .and_then([&] { return fill_restart(i, spec); })
+      .and_then([&] { return fill_health(i, spec); })
       .and_then([&] { return fill_stop_timeout(i, spec); })
       .and_then([&] { return put_pairs(i, "--label", *spec.mutable_labels()); });
 }

@@ -38,6 +38,7 @@ struct given {
 constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumber},
                                  given{"--no-labels", pb::VmSpec::kLabelsFieldNumber},
                                  given{"--restart", pb::VmSpec::kRestartFieldNumber},
+                                 given{"--no-health", pb::VmSpec::kHealthFieldNumber},
                                  given{"--copies", pb::VmSpec::kCopiesFieldNumber},
                                  given{"--copy-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},

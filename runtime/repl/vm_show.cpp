@@ -4,6 +4,7 @@
 
 #include "messages/doubt.hpp"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_health.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
@@ -15,6 +16,7 @@
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -28,6 +30,7 @@ std::string backend_text(const pb::Vm& vm) {
 /// Who gave the VM up matters less than why.
 std::string_view reason_in_a_list(const pb::Vm& vm) {
   const std::string_view reason = vm.reason();
+  if (reason.empty()) return vm.health_reason();
   // Levels 0 and 1 say it in words only.
   const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
                                          : reason.starts_with("node ") &&
@@ -43,21 +46,25 @@ class vm_rows {
   vm_rows(const std::vector<const pb::Vm*>& vms, const node_names& names) {
     for (const auto* vm : vms) {
       const auto failures = vm->restarts() + vm->crashes();
-      rows_.push_back({shown_name(vm->spec()), phase_name(vm->phase()),
-                       dash_if(vm->node() == 0, names.of(vm->node())),
-                       dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
-                       std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
-                       std::to_string(failures), printable(reason_in_a_list(*vm))});
+      rows_.push_back(
+          {shown_name(vm->spec()), phase_name(vm->phase()),
+           dash_if(vm->health() == pb::HEALTH_UNKNOWN, std::string{health_name(vm->health())}),
+           dash_if(vm->node() == 0, names.of(vm->node())),
+           dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
+           std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
+           std::to_string(failures), printable(reason_in_a_list(*vm))});
       some_restarted_ = some_restarted_ || failures != 0;
       some_address_ = some_address_ || !vm->nics().empty();
-      some_reason_ = some_reason_ || !vm->reason().empty();
+      some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
+      some_check_ = some_check_ || has_health_check(vm->spec());
     }
   }
 
   [[nodiscard]] std::string str(std::size_t columns) const {
     constexpr std::size_t reason_wanted = 36;
     constexpr std::size_t reason_least = 8;
-    std::vector<std::size_t> kept{name, phase, node, address, backend, vcpus, memory};
+    std::vector<std::size_t> kept{name, phase, health, node, address, backend, vcpus, memory};
+    if (!some_check_) std::erase(kept, health);
     if (!some_address_) std::erase(kept, address);
     if (some_restarted_) kept.push_back(restarts);
     const auto wanted = columns - (some_reason_ ? reason_wanted + 2 : 0);
@@ -82,6 +89,7 @@ class vm_rows {
   enum column : std::size_t {
     name,
     phase,
+    health,
     node,
     address,
     backend,
@@ -90,8 +98,9 @@ class vm_rows {
     restarts,
     reason
   };
-  static constexpr std::array<std::string_view, 9> titles{
-      "NAME", "PHASE", ">NODE", "ADDRESS", "BACKEND", ">VCPUS", ">MEMORY", ">RESTARTS", "REASON"};
+  static constexpr std::array<std::string_view, 10> titles{
+      "NAME",    "PHASE",  "HEALTH",  ">NODE",     "ADDRESS",
+      "BACKEND", ">VCPUS", ">MEMORY", ">RESTARTS", "REASON"};
 
   /// Of a row with these columns.
   [[nodiscard]] std::size_t width(const std::vector<std::size_t>& columns) const {
@@ -104,7 +113,8 @@ class vm_rows {
     return out;
   }
 
-  std::vector<std::array<std::string, 9>> rows_;
+  std::vector<std::array<std::string, 10>> rows_;
+  bool some_check_ = false;
   bool some_address_ = false;
   bool some_restarted_ = false;
   bool some_reason_ = false;
@@ -117,6 +127,7 @@ std::string quoted_command(std::string_view command, const pb::VmSpec& vm) {
 /// Says in one line why a VM is not what was asked for.
 std::string why_text(const pb::Vm& vm) {
   if (!vm.reason().empty()) return vm.reason();
+  if (!vm.health_reason().empty()) return vm.health_reason();
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PENDING)
     return "no node has room for it yet";
   if (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED)
@@ -332,6 +343,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("name", shown_name(spec));
   f.add("phase",
         phase_name(vm.phase()) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
+  f.add("health", health_text(vm));
   f.add("why", why_text(vm));
   f.add("desired", desired_name(vm.desired()));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
@@ -349,6 +361,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("published", published_text(spec));
   f.add("labels", labels_text(spec.labels()));
   add_placement(spec, names, f);
+  f.add("check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
   f.add("stop", std::to_string(stop_timeout_of(spec)) + " s for an orderly shutdown");
   if (vm.restarts() + vm.crashes() != 0)
@@ -368,7 +381,9 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
   std::string out = shown_name(vm.spec()) + ": " + phase_name(vm.phase());
   if (vm.node() != 0) out += " on node " + names.of(vm.node());
-  if (!vm.reason().empty()) out += " (" + printable(vm.reason()) + ")";
+  if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + std::string{health_name(vm.health())};
+  if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
+    out += " (" + printable(why) + ")";
   if (const auto waits = next_start_text(vm); !waits.empty()) out += "; at its next start " + waits;
   if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
   out += to_come(vm, names) + "\n" + rejected_text(vm.rejected(), names);
@@ -415,6 +430,7 @@ json vm_json(const pb::Vm& vm) {
       {"command", json(std::vector(argv.begin(), argv.end()))},
       {"env", labels_json(spec.process().env())},
       {"restart", restart_json(spec.restart())},
+      {"health", health_json(vm)},
       {"stop_timeout_seconds", stop_timeout_of(spec)},
       {"copies", spec.copies()},
       {"copy_lag_seconds", spec.copy_lag_seconds()},

@@ -9,6 +9,7 @@
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/ctl_exit.hpp"
 #include "runtime/repl/event.hpp"
+#include "runtime/repl/guest_output.hpp"
 #include "runtime/shell/typed.hpp"
 
 namespace blixard::shell {
@@ -306,7 +307,7 @@ void jsonl_session::step(std::list<running>::iterator at, task::step s) {
 }
 
 void jsonl_session::finish(std::list<running>::iterator at, const command_result& r) {
-  if (first_failure_ == 0) first_failure_ = ctl_exit_code(r.failure.code);
+  if (first_failure_ == 0) first_failure_ = repl::exit_code_of(r);
   auto text = render_json(r, &at->inv, at->id);
   if (at->id.empty()) {
     careful_ = careful_ || outcome_of(r.failure.code) == outcome::info;

@@ -27,6 +27,7 @@
 #include "runtime/repl/complete.hpp"
 #include "runtime/repl/ctl_exit.hpp"
 #include "runtime/repl/format.hpp"
+#include "runtime/repl/guest_output.hpp"
 #include "runtime/repl/task.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
@@ -385,7 +386,9 @@ class shell {
       if (!r.ok()) return complain(r, &inv);
     }
     std::fflush(options_.out);
-    return {ctl_exit_code(r.failure.code), false};
+    if (!json) std::fputs(repl::for_terminal(repl::errors_of_guest(r)).c_str(), options_.err);
+    std::fflush(options_.err);
+    return {repl::exit_code_of(r), false};
   }
 
   port& port_;

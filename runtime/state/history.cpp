@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/limits.hpp"
+#include "runtime/state/health.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/rights.hpp"
 #include "runtime/state/text.hpp"
@@ -114,6 +115,7 @@ void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
   if (vm.phase() == phase && vm.phase_ms() != 0) return;
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);
+  health_follows_phase(vm);
 }
 
 void count_give_up(pb::Vm& vm, const moment& now) {

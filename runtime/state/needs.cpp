@@ -201,6 +201,8 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   if (!request.without().process().env().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "--env");
   of_everybody(request.spec(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
+  if (vm && !vm->spec().process().argv().empty() && request.spec().health().port() != 0)
+    j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
   const auto& fields = request.fields();
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
     return;
@@ -258,6 +260,8 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   if (q.has_vm_figures()) return names(q.vm_figures());
   if (q.has_console_read()) return names(q.console_read());
   if (q.has_console_write()) return names(q.console_write());
+  if (q.has_guest_exec()) return names(q.guest_exec());
+  if (q.has_guest_file()) return names(q.guest_file());
   const auto& way = q.vm_reach();
   names(way);
   // Of two that are not there the first is named.
@@ -267,6 +271,12 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
 
 void console_write(const tables& t, const pb::Query& q, judge& j) {
   sees_vm(t, q, j);
+  // No agent runs anything on the host.
+  if (q.has_guest_exec())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),
+                   "running a command in a guest");
+  if (q.has_guest_file())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_file().tenant()), "`vm copy`");
   const auto tenant = tenant_or_default(q.console_write().tenant());
   j.takes(pb::ROLE_OPERATOR, tenant, "typing on a console");
   const auto vm = t.vms_and_nodes.vm(tenant, q.console_write().name());

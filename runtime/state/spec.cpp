@@ -3,9 +3,11 @@
 #include <string_view>
 
 #include "messages/cluster.pb.h"
+#include "messages/health_defaults.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/health.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
@@ -181,6 +183,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return check_times(s); })
       .and_then([&] { return check_copies(s); })
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
+      .and_then([&] { return level < health_level ? checked{} : check_health(s); })
       .and_then([&] { return check_first_boot(s); });
 }
 
@@ -199,6 +202,7 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   if (restart.backoff_max_seconds() == 0) restart.set_backoff_max_seconds(300);
   if (level != 0 && s.stop_timeout_seconds() == 0)
     s.set_stop_timeout_seconds(static_cast<std::uint32_t>(limits::vm_stop_timeout.count()));
+  if (level >= health_level && s.has_health()) fill_health_defaults(*s.mutable_health());
   // A command can only be meant for the process backend, a kernel or disk only for QEMU.
   if (s.backend() == pb::BACKEND_AUTO) {
     if (!s.qemu().kernel().empty() || !s.qemu().disk_image().empty() ||

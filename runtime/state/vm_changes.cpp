@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 
 namespace blixard::state {
@@ -16,9 +17,10 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
 /// From set_all_level on.
-constexpr std::array<std::uint32_t, 6> changeable_too{
+constexpr std::array<std::uint32_t, 7> changeable_too{
     spec::kAfterFieldNumber,          spec::kQemuFieldNumber, spec::kCopiesFieldNumber,
-    spec::kCopyLagSecondsFieldNumber, spec::kNicsFieldNumber, spec::kPublishFieldNumber};
+    spec::kCopyLagSecondsFieldNumber, spec::kNicsFieldNumber, spec::kPublishFieldNumber,
+    spec::kHealthFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -151,6 +153,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   change_first_boot(to, request);
   change_boot(to, request);
   change_command(to, request);
+  change_health(to, request);
 }
 
 }  // namespace

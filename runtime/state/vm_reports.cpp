@@ -1,10 +1,12 @@
 // Reports: what a node says of its VMs. The node is the source of truth, for its VMs of the
 // generation that it knows; anything else is stale and refused, one by one.
 #include <algorithm>
+#include <optional>
 
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
@@ -57,9 +59,11 @@ bool failed(const pb::VmReport::One& one) noexcept {
 /// A run of at least the longest back-off: what went wrong before it does not count any more. So
 /// does one of unknown length, where its node's clock went back meanwhile.
 bool ran_well(const pb::Vm& vm, const moment& now) noexcept {
-  const auto ran_ms = now.time_ms - vm.phase_ms();
-  return vm.phase() == pb::PHASE_RUNNING &&
-         (ran_ms < 0 || ran_ms >= std::int64_t{vm.spec().restart().backoff_max_seconds()} * 1000);
+  const auto since_ms =
+      now.level >= health_level ? well_since_ms(vm) : std::optional{vm.phase_ms()};
+  if (vm.phase() != pb::PHASE_RUNNING || !since_ms) return false;
+  const auto ran_ms = now.time_ms - *since_ms;
+  return ran_ms < 0 || ran_ms >= std::int64_t{vm.spec().restart().backoff_max_seconds()} * 1000;
 }
 
 bool same_observation(const pb::Vm& a, const pb::Vm& b) {
@@ -70,6 +74,7 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.backend() == b.backend() && a.pid() == b.pid() && is_same(why_of(a), why_of(b)) &&
          a.accelerator() == b.accelerator() && a.taken_index() == b.taken_index() &&
          a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
+         a.health() == b.health() && is_same(a.health_why(), b.health_why()) &&
          a.has_next() == b.has_next() && a.booted() == b.booted() &&
          a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
 }
@@ -118,6 +123,7 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
   out.set_generation(vm.generation() + 1);
   out.set_node(0);
   enter(out, now(), pb::PHASE_PENDING);
+  note_health(out, now(), one);
   out.set_pid(0);
   out.clear_accelerator();
   const auto why = because(make_reason(reason::NODE_GAVE_UP, {vm.node()}), reported(one, level()));
@@ -181,8 +187,11 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
     note_formats(out, one.disk_format(), phase == pb::PHASE_RUNNING && has_all_disks(out, one));
   }
   set_why(out, now(), std::move(why));
+  // In the order of cause and effect: it runs and is well; it is unwell and is stopped.
+  if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
   if (auto news = state::observed(vm, out); news.code() != reason::NOTHING)
     note_seen(out, now(), std::move(news));
+  if (phase == pb::PHASE_RUNNING) note_health(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
   const bool is_new_rest =
       phase == pb::PHASE_STOPPED && vm.phase() != phase && vm.desired() == pb::DESIRED_STOPPED;

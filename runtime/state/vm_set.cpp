@@ -22,6 +22,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/feasibility.hpp"
+#include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
@@ -345,6 +346,7 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
       !all_admit(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
     return;
   note_what_waits(*old, next);
+  forget_other_health(*old, next, now());
   if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
     note(next, now(), reason::CHANGED);
   *answer.mutable_vm() = next;

@@ -3,8 +3,10 @@ blixard_library(vm
     lifecycle.cpp part.cpp part_agent.cpp part_disks.cpp part_guard.cpp part_qemu.cpp part_reports.cpp part_size.cpp part_snapshots.cpp
     part_start.cpp qemu.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
     guest_figures.cpp part_figures.cpp
+    agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
   TOGETHER
     "guest_figures.cpp part_figures.cpp"
+    "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"
     "agent.cpp firmware.cpp host_stop.cpp image.cpp last_run.cpp vm_record.cpp"
     "host.cpp launch.cpp lifecycle.cpp seed.cpp"
     "part.cpp part_reports.cpp qemu.cpp snapshot.cpp supervisor.cpp vm_entry.cpp"

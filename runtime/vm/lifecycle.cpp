@@ -127,7 +127,7 @@ void lifecycle::broken(const std::string& what, std::uint64_t now_ms) {
 void lifecycle::unwell(words::reason why, std::uint64_t well_for_ms, std::uint64_t now_ms) {
   if (condition_ != condition::running) return;
   failing_ = std::move(why);
-  up_since_ms_ = now_ms - std::min(well_for_ms, now_ms);
+  if (!desired_ || well_for_ms < desired_->policy.backoff_max_ms) up_since_ms_ = 0;
   begin_stop(action::power_down, now_ms);
 }
 

@@ -63,6 +63,7 @@ class supervisor::impl final : public vm_environment {
   }
   void report_host_stop(std::uint64_t now_ms);
   void take_snapshot(snapshot_order order, std::uint64_t now_ms);
+  void ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms);
 
   [[nodiscard]] supervisor_stats stats() const noexcept;
 
@@ -287,6 +288,13 @@ void supervisor::impl::take_snapshot(snapshot_order order, std::uint64_t now_ms)
                                        "it may be moving: try again")));
 }
 
+void supervisor::impl::ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms) {
+  if (const auto found = entries_.find(id); found != entries_.end())
+    return found->second->ask_guest(std::move(request), now_ms);
+  request.done(tl::unexpected(make_error(errc::invalid_state, "the VM is not on this node",
+                                         "it may be moving: try again")));
+}
+
 void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {
   epoll_event event{};
   event.events = EPOLLIN;
@@ -398,6 +406,12 @@ bool supervisor::strangers_are_gone() const noexcept { return impl_->strangers_a
 void supervisor::take_snapshot(snapshot_order order) {
   impl_->post([order = std::move(order)](impl& self, std::uint64_t now_ms) mutable {
     self.take_snapshot(std::move(order), now_ms);
+  });
+}
+
+void supervisor::ask_guest(vm_id id, guest_request request) {
+  impl_->post([id, asked = std::move(request)](impl& self, std::uint64_t now_ms) mutable {
+    self.ask_guest(id.value(), std::move(asked), now_ms);
   });
 }
 

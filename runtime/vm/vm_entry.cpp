@@ -12,6 +12,13 @@ vm_entry::~vm_entry() {
   // Outstanding handlers refer to the parts: they are called while all of these are there.
   qemu_.close();
   agent_.ended();
+  errands_.ended();
+}
+
+ask_agent vm_entry::asking() {
+  return [this](agent_question question, agent_handler done) {
+    agent_.ask(std::move(question), std::move(done));
+  };
 }
 
 // ------------------------------------------------------------------ inputs
@@ -123,6 +130,11 @@ void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
   if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
   if (start_.is_under_way()) busy = "is starting";
   snapshots_.take(std::move(order), busy);
+}
+
+void vm_entry::ask_guest(guest_request request, std::uint64_t now_ms) {
+  begin(now_ms);
+  errands_.take(std::move(request));
 }
 
 void vm_entry::forget(std::uint64_t now_ms) {

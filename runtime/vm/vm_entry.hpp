@@ -15,6 +15,8 @@
 #include "runtime/vm/part_disks.hpp"
 #include "runtime/vm/part_figures.hpp"
 #include "runtime/vm/part_guard.hpp"
+#include "runtime/vm/part_guest.hpp"
+#include "runtime/vm/part_health.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/part_reports.hpp"
 #include "runtime/vm/part_size.hpp"
@@ -40,6 +42,8 @@ class vm_entry {
   void claimed(const std::vector<std::string>& disks, claimed_disks locks, std::uint64_t now_ms);
   /// Ends in order.done.
   void snapshot(snapshot_order order, std::uint64_t now_ms);
+  /// Ends in request.done.
+  void ask_guest(guest_request request, std::uint64_t now_ms);
   [[nodiscard]] bool is_called(const std::string& tenant, const std::string& name) const {
     return vm_.wanted && !is_gone() && vm_.files.tenant == tenant && vm_.files.name == name;
   }
@@ -73,6 +77,7 @@ class vm_entry {
   void pause_or_resume(bool pause);
   void kill();
   void remove();
+  [[nodiscard]] ask_agent asking();
 
   vm_common vm_;
   vm_clock clock_;  // of vm_.now_ms
@@ -87,6 +92,8 @@ class vm_entry {
   vm_start start_{vm_, guard_, snapshots_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
+  vm_health health_{vm_, asking(), agent_.channel()};
+  guest_errands errands_{vm_, asking()};
   vm_reports reports_{vm_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;

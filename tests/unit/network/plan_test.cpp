@@ -197,6 +197,35 @@ TEST_F(host_plan, a_port_leads_to_its_vm_from_every_node) {
     EXPECT_THAT(on(node).filter, HasSubstr("tcp . 8080 : 10.77.0.2 . 80"));
 }
 
+TEST_F(host_plan, name_and_port_lead_to_a_vm_with_a_check_only_while_it_is_well) {
+  for (const std::uint64_t id : {1, 2, 3}) {
+    auto n = fixture::node_of(id);
+    n.set_level(limits::level);
+    n.set_incarnation(2);
+    n.set_address("10.99.0." + std::to_string(id) + ":7001");
+    state::set_reach(n, routed);
+    f.register_node(n);
+  }
+  pb::Command c;
+  c.mutable_cluster_level()->set_level(limits::level);
+  ASSERT_EQ(f.run(c).message(), "");
+  create("web", 1);
+  c.mutable_vm_set()->set_name("web");
+  c.mutable_vm_set()->mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
+  ASSERT_EQ(f.run(c).message(), "");
+  for (const auto health : {pb::HEALTH_STARTING, pb::HEALTH_WELL, pb::HEALTH_UNWELL}) {
+    auto one = f.one_of("web", pb::PHASE_RUNNING);
+    one.set_health(health);
+    f.report(1, one);
+    const directory names{all(), {.self = node_id{1}}};
+    auto asker = names.seats().begin()->second;
+    EXPECT_EQ(names.look_up(asker, "web.vm.internal")->size(), 1U) << "it finds itself";
+    asker.offered.hostname = "db";
+    EXPECT_EQ(names.look_up(asker, "web.vm.internal")->empty(), health != pb::HEALTH_WELL);
+    EXPECT_EQ(on(2).filter.find("tcp . 8080") == std::string::npos, health != pb::HEALTH_WELL);
+  }
+}
+
 TEST_F(host_plan, in_a_namespace_a_published_port_goes_before_one_of_localhost) {
   create("web", 2);
   auto spec = fixture::spec_of("private");

@@ -29,6 +29,9 @@ void fill(google::protobuf::Message& m, int depth) {
       case FieldDescriptor::CPPTYPE_UINT64:
         many ? r.AddUInt64(&m, &f, 1) : r.SetUInt64(&m, &f, 1);
         break;
+      case FieldDescriptor::CPPTYPE_ENUM:
+        if (f.enum_type() == pb::HealthCheck::Kind_descriptor()) r.SetEnumValue(&m, &f, 1);
+        break;
       default:
         break;
     }
@@ -77,7 +80,9 @@ TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
     const auto [first, last] = all.equal_range(group);
     EXPECT_NE(first, last) << "runtime/repl/README.md says nothing of what `" << group
                            << "` prints";
-    const auto printed = printed_by(*n);
+    std::string printed;
+    for (const auto* part : nouns())
+      if (part->commands.front().group == group) printed += printed_by(*part);
     const std::regex name{R"re("(\w+)")re"};
     for (auto row = first; row != last; ++row)
       for (std::sregex_iterator it{row->second.begin(), row->second.end(), name}, end; it != end;

@@ -5,6 +5,8 @@
 #include "runtime/base/system.hpp"
 #include "runtime/guard/qmp.hpp"
 #include "runtime/vm/part_disks.hpp"
+#include "runtime/vm/part_guest.hpp"
+#include "runtime/vm/part_health.hpp"
 #include "runtime/vm/part_reports.hpp"
 #include "runtime/vm/part_size.hpp"
 #include "runtime/vm/part_start.hpp"
@@ -119,6 +121,93 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
   EXPECT_EQ(around_.reports.size(), report_budget::at_once + 1);
   EXPECT_EQ(around_.reports.back().phase(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
   EXPECT_FALSE(reports.deadline());
+}
+
+/// A guest whose agent answers at once.
+class guest_parts : public parts {
+ protected:
+  guest_parts() { vm_.plan.backend = backend_kind::qemu; }
+  void pass(vm_part& part, std::uint64_t ms, std::uint64_t late_ms = 0) {
+    part.settle();
+    for (const auto until = vm_.now_ms + ms; part.deadline().value_or(until) < until;) {
+      vm_.now_ms = std::max(vm_.now_ms, *part.deadline()) + late_ms;
+      part.on_time();
+      part.settle();
+    }
+  }
+  static pb::Health verdict_of(const vm_part& part) {
+    pb::VmReport_One report;
+    part.describe(report);
+    return report.health();
+  }
+
+  agent_answer says_{R"({"pid":1,"exited":false})"};
+  int commands_ = 0;
+  const ask_agent ask_ = [this](const agent_question& q, const agent_handler& done) {
+    commands_ += q.command == "guest-exec" ? 1 : 0;
+    done(says_);
+  };
+};
+
+TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
+  auto& check = *change().mutable_spec()->mutable_health();
+  check.set_kind(pb::HealthCheck::EXEC);
+  check.set_command("true");
+  vm_health health{vm_, ask_, agent_.channel()};
+  says_ = R"({"pid":1,"exited":true,"exitcode":0})";
+  pass(health, 1000);
+  ASSERT_EQ(verdict_of(health), pb::HEALTH_WELL);
+  says_ = R"({"pid":1,"exited":true,"exitcode":1})";
+  pass(health, 600'000, vm_health::late_ms + 1);
+  vm_.state.halted = true;
+  pass(health, 600'000);
+  vm_.state.halted = false;
+  vm_.life.paused(vm_.now_ms);
+  health.settle();
+  EXPECT_FALSE(health.deadline());
+  vm_.life.resumed(vm_.now_ms += 600'000);
+  pass(health, 25'000);
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "two failures count";
+  pass(health, 25'000);
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
+  EXPECT_EQ(vm_.life.now(), condition::stopping);
+}
+
+TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run_does) {
+  auto& vm = change();
+  vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
+  vm.set_health(pb::HEALTH_WELL);
+  vm.set_pid(vm_.state.pid = 77);
+  vm_health health{vm_, ask_, agent_.channel()};
+  health.settle();
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL);
+  health.ended();
+  vm_.state.pid = 78;
+  health.settle();
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_STARTING);
+}
+
+TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
+  guest_errands errands{vm_, ask_};
+  std::vector<errc> heard;
+  const auto start = [&](std::uint64_t id) {
+    pb::Query q;
+    q.mutable_guest_exec()->set_id(id);
+    q.mutable_guest_exec()->add_argv("true");
+    q.mutable_guest_exec()->set_timeout_ms(60'000);
+    errands.take({q, [&](const auto& a) { heard.push_back(a ? errc::ok : a.error().code); }});
+    pass(errands, 1);
+    return heard.back();
+  };
+  for (std::uint64_t id = 1; id <= guest_errands::commands_max; ++id) start(id);
+  EXPECT_EQ(start(1), errc::ok);
+  EXPECT_EQ(start(99), errc::overloaded);
+  says_ = R"({"exited":true,"exitcode":0})";
+  pass(errands, 2 * guest_errands::kept_ms);
+  EXPECT_FALSE(errands.deadline());
+  EXPECT_EQ(start(1), errc::internal) << "its result is not kept any more";
+  EXPECT_EQ(commands_, 16);
+  EXPECT_EQ(heard.size(), 19U) << "each has one answer";
 }
 
 TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_cluster) {

@@ -211,6 +211,34 @@ TEST(words, of_later_levels_may_be_plainer) {
             "node 2 is unreachable; this is the VM's last known state");
 }
 
+std::vector<std::pair<reason, std::string>> about_health() {
+  const auto silent = make(reason::PORT_SILENT, {22, 5000});
+  auto refuses = make(reason::AGENT_REFUSES);
+  refuses.set_said("disabled");
+  return {
+      {make(reason::WELL), "is well"},
+      {because(make(reason::UNWELL, {1}), silent),
+       "unwell after a failed check: port 22 does not answer within 5 s"},
+      {make(reason::NEVER_WELL, {60'000}), "not well within 60 s of its start"},
+      {make(reason::PORT_REFUSES, {22}), "port 22 refuses the connection"},
+      {make(reason::PORT_SILENT, {22, 0}), "port 22 does not answer"},
+      {make(reason::HTTP_STATUS, {80, 503}), "port 80 answers with status 503"},
+      {make(reason::NO_AGENT),
+       "no agent runs in the guest; install one there: `apt-get install -y qemu-guest-agent && "
+       "systemctl start qemu-guest-agent` (or dnf)"},
+      {make(reason::AGENT_SILENT, {5000}), "the guest's agent does not answer within 5 s"},
+      {refuses, "the guest's agent failed: disabled"},
+      {make(reason::CHECK_EXITED, {2}), "the check exited with code 2"},
+      {make(reason::CHECK_TOO_SLOW, {5000}), "the check did not end within 5 s"},
+      {make(reason::NO_WAY_TO_PORT, {80, 1}),
+       "not checked: its node cannot reach port 80 of the guest; forward it with --port HOST:80"},
+      {make(reason::NO_GUEST), "not checked: a process stands in for the virtual machine"}};
+}
+
+TEST(words, about_health_name_what_has_failed) {
+  for (const auto& [why, text] : about_health()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
@@ -222,6 +250,7 @@ TEST(words, there_are_some_for_every_code) {
     known.insert(of_events);  // events_test.cpp
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
+  for (const auto& [why, text] : about_health()) known.insert(why.code());
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i)
     EXPECT_TRUE(known.contains(codes->value(i)->number()))

@@ -1,0 +1,18 @@
+// What a client wants of a guest's agent, on its way to the supervisor.
+#pragma once
+
+#include <functional>
+#include <tl/expected.hpp>
+
+#include "messages/cluster.pb.h"
+#include "messages/errc.hpp"
+
+namespace blixard::vm {
+
+struct guest_request {
+  pb::Query query;  // has guest_exec or guest_file
+  /// Called once, on the supervisor's thread: with an answer that has only its result.
+  std::function<void(tl::expected<pb::Answer, error>)> done;
+};
+
+}  // namespace blixard::vm

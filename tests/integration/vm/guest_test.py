@@ -1,0 +1,160 @@
+#!/usr/bin/env python3
+"""Health checks, `vm exec` and `vm copy`: with processes where these do, and with one real guest that has the real
+agent.
+"""
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import hosts  # noqa: E402
+import lan  # noqa: E402
+from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
+
+QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
+
+
+def setUpModule():
+    lan.need(*hosts.TOOLS)
+    made = pathlib.Path(lan.sh(ROOT / "scripts/guest", "--print").strip() + "-agent")
+    lan.sh("env", f"BLIXARD_GUEST_DIR={made}", ROOT / "scripts/guest", "--agent")
+    Guest.boots = ("--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img"))
+    hosts.enter()
+
+
+def becomes(cluster, name, state):
+    def is_so():
+        vm = cluster.ok("vm", "show", name)
+        return vm["health"]["state"] == state and vm
+
+    return eventually(f"{name} is {state}", is_so, hosts.BOOT_SECONDS)
+
+
+class Processes(Case):
+    def test_an_unwell_vm_is_restarted_then_moved_and_a_drain_waits_until_it_is_well(self):
+        cluster = self.cluster(2)
+        port, page = free_port(), self.folder / "up"
+        page.touch()
+        cluster.ok("vm", "create", "web", "--command", f"busybox httpd -f -p 127.0.0.1:{port} -h {self.folder}",
+                   "--health", f"http:{port}/up", *QUICK, "--restarts", "1", "--health-boot", "2")
+        first = cluster.ok("wait", "vm", "web", "--timeout", str(PATIENCE))
+        self.assertEqual(first["health"]["state"], "well")
+
+        page.unlink()
+        self.assertIn(f"port {port} answers with status 404", becomes(cluster, "web", "unwell")["health"]["reason"])
+        eventually("its node counts it",
+                   lambda: any("blixard_vm_local_unwell 1" in fetch(n.metrics, "/metrics")[1] for n in cluster))
+        eventually("it moves", lambda: cluster.ok("vm", "show", "web")["node"] not in (0, first["node"]))
+        page.touch()
+        moved = becomes(cluster, "web", "well")
+        self.assertGreaterEqual(moved["crashes"], 2)
+
+        cluster.ok("node", "drain", str(moved["node"]), "--force", timeout=PATIENCE)
+        self.assertEqual(cluster.ok("vm", "show", "web")["health"]["state"], "well")
+        self.assertIn("is a process", cluster.ctl("vm", "exec", "web", "true")[1]["error"]["message"])
+
+
+class Guest(Case):
+    boots = ()
+
+    def command(self, *words):
+        """By the node that does not have the VM."""
+        node = self.nodes.node(1)
+        return [BIN, "ctl", "--connect", node.address, *words], environment(**node.client_env)
+
+    def ctl(self, *words, stdin=b""):
+        command, env = self.command(*words)
+        done = subprocess.run(command, env=env, input=stdin, capture_output=True, timeout=4 * PATIENCE, check=False)
+        return done.returncode, done.stdout, done.stderr
+
+    def sh(self, script, *flags):
+        return self.ctl("vm", "exec", "db", *flags, "--", "sh", "-c", script)
+
+    def test_a_guest_with_an_agent(self):
+        self.nodes = hosts.Hosts(self.folder, without_wireguard=(1, 2))
+        self.clusters.append(self.nodes)
+        self.nodes.start(2)
+        self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boots,
+                      "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
+        self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
+        for part in (self.commands, self.files, self.health, self.without_agent):
+            with self.subTest(part.__name__):
+                part()
+
+    def commands(self):
+        self.assertEqual(self.sh(r"cat; printf '\377'; echo no >&2; exit 42", "--input", "in"),
+                         (42, b"in\xff", b"no\n"))
+        code, out, err = self.sh("head -c 1700000 /dev/zero; exit 3")
+        self.assertEqual((code, len(out)), (3, 1 << 20))
+        self.assertIn(b"was dropped", err)
+        self.assertIn(b"No such file", self.ctl("vm", "exec", "db", "nowhere")[2])
+        line = json.dumps({"id": 1, "cmd": ["vm", "exec", "db", "--", "hostname"]}).encode()
+        self.assertEqual(json.loads(self.ctl("--jsonl", stdin=line)[1])["result"],
+                         {"exit_code": 0, "signal": 0, "stdout": "db\n", "stderr": "", "truncated": False})
+
+        def sleeps():
+            return self.sh("ps | grep -q 'sleep 77[7]'")[0] == 0
+
+        code, _, err = self.sh("sleep 777; true", "--timeout", "0.5")
+        self.assertEqual(code, 7)
+        self.assertIn(b"was killed", err)
+        eventually("its child has ended, too", lambda: not sleeps())
+        command, env = self.command("vm", "exec", "db", "sleep", "777")
+        with subprocess.Popen(command, env=env, stderr=subprocess.DEVNULL) as client:
+            eventually("it runs", sleeps)
+            client.send_signal(signal.SIGINT)
+        eventually("Ctrl-C has ended it", lambda: not sleeps())
+
+    def files(self):
+        here, back = self.folder / "a file", self.folder / "back"
+        here.write_bytes(os.urandom(300_000))
+        here.chmod(0o750)
+        back.mkdir()
+        self.assertEqual(self.nodes.ok("vm", "copy", str(here), "db:/tmp/"),
+                         {"file": "db:/tmp/a file", "bytes": 300_000})
+        self.assertEqual(self.sh("stat -c %a /tmp/a*; chown 7:8 /tmp/a*; chmod 600 /tmp/a*")[1], b"750\n")
+        self.nodes.ok("vm", "copy", "db:/tmp/a file", str(back))
+        self.assertEqual((back / "a file").read_bytes(), here.read_bytes())
+        here.write_bytes(b"")
+        self.nodes.ok("vm", "copy", str(here), "db:/tmp/a file")
+        self.assertEqual(self.sh("stat -c '%a %u:%g %s' /tmp/a*; ls -A /tmp")[1], b"600 7:8 0\na file\nwww\n")
+        self.nodes.ok("vm", "copy", "db:/proc/version", str(back))
+        self.assertIn("Linux", (back / "version").read_text())
+        self.assertEqual(self.ctl("vm", "copy", "db:/nothing", str(back))[0], 3)
+        self.assertEqual(self.ctl("vm", "copy", str(here), "db:/nowhere/")[0], 3)
+        self.assertEqual(self.ctl("vm", "copy", "db:/dev/zero", str(back))[0], 2)
+        self.assertEqual(sorted(p.name for p in back.iterdir()), ["a file", "version"])
+
+    def health(self):
+        def is_published():
+            return hosts.ask("curl", "-so", "/dev/null", "-m", "5", "-w", "%{http_code}",
+                             f"http://{lan.PREFIX}1:8080/") != "000"
+
+        self.nodes.ok("vm", "set", "db", "--health", "http:80/index.html", "--restart", "never")
+        pid = becomes(self.nodes, "db", "well")["pid"]
+        eventually("its port leads to it", is_published)
+        self.sh("rm /tmp/www/index.html")
+        self.assertIn("status 404", becomes(self.nodes, "db", "unwell")["health"]["reason"])
+        eventually("its port does not", lambda: not is_published())
+        self.sh("touch /tmp/www/index.html")
+        self.assertEqual(becomes(self.nodes, "db", "well")["pid"], pid)
+        eventually("its port leads to it again", is_published)
+
+    def without_agent(self):
+        self.nodes.ok("vm", "set", "db", "--health", "agent")
+        becomes(self.nodes, "db", "well")
+        self.sh("kill $(ps | awk '/etc.agen[t]/ { print $1 }') $PPID")
+        self.assertIn("apt-get install -y qemu-guest-agent", becomes(self.nodes, "db", "unwell")["health"]["reason"])
+        code, _, err = self.sh("true")
+        self.assertEqual(code, 6)
+        self.assertIn(b"apt-get install -y qemu-guest-agent", err)
+        self.nodes.ok("vm", "set", "db", "--restart", "on-failure")
+        eventually("it is shut down", lambda: self.nodes.ok("vm", "show", "db")["crashes"] == 1, hosts.BOOT_SECONDS)
+
+
+if __name__ == "__main__":
+    main()
