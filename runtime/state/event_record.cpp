@@ -23,56 +23,44 @@ constexpr std::size_t event_why_max_bytes = 2048;
 /// A few fields on the stack. Numbers of fields are below 16; texts are cut to a name's length.
 class few_fields {
  public:
-  few_fields() noexcept : end_(bytes_.data()) {}
-  few_fields(const few_fields&) = delete;
-  few_fields& operator=(const few_fields&) = delete;
-
   void number(int field, std::uint64_t value) noexcept {
     if (value != 0) each_number(field, value);
   }
-  void each_number(int field, std::uint64_t value) noexcept {
-    *end_++ = static_cast<char>(field << 3);
-    varint(value);
-  }
+  void each_number(int field, std::uint64_t value) noexcept { tagged(field << 3, value); }
   void text(int field, std::string_view utf8) noexcept {
     auto size = std::min(utf8.size(), event_name_max_bytes);
     while (size < utf8.size() && size > 0 && (utf8[size] & 0xC0) == 0x80) --size;
-    if (size != 0) part(field, utf8.substr(0, size));
+    if (size != 0) part(field, std::string_view{utf8.data(), size});
   }
   void part(int field, std::string_view encoded) noexcept {
     begin_part(field, encoded.size());
-    add(encoded);
+    std::memcpy(bytes_.data() + size_, encoded.data(), encoded.size());
+    size_ += encoded.size();
   }
   void part(int field, const reason& why) {
     const auto size = why.ByteSizeLong();
     if (size > event_why_max_bytes) return part(field, make_reason(why.code()));
     begin_part(field, size);
-    why.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(end_));
-    end_ += size;
+    why.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(bytes_.data() + size_));
+    size_ += size;
   }
-  void begin_part(int field, std::size_t size) noexcept {
-    *end_++ = static_cast<char>(field << 3 | 2);
-    varint(size);
-  }
-  [[nodiscard]] std::string_view encoded() const noexcept { return {bytes_.data(), end_}; }
+  void begin_part(int field, std::size_t size) noexcept { tagged(field << 3 | 2, size); }
+  [[nodiscard]] std::string_view encoded() const noexcept { return {bytes_.data(), size_}; }
   /// Back to so many bytes.
-  void keep(std::size_t size) noexcept { end_ = bytes_.data() + size; }
+  void keep(std::size_t size) noexcept { size_ = size; }
 
  private:
-  void add(std::string_view more) noexcept {
-    std::memcpy(end_, more.data(), more.size());
-    end_ += more.size();
-  }
-  void varint(std::uint64_t value) noexcept {
-    char* to = end_;
-    for (; value >= 0x80; value >>= 7U) *to++ = static_cast<char>(value | 0x80);
-    *to++ = static_cast<char>(value);
-    end_ = to;
+  void tagged(int tag, std::uint64_t value) noexcept {
+    auto at = size_;
+    bytes_[at++] = static_cast<char>(tag);
+    for (; value >= 0x80; value >>= 7U) bytes_[at++] = static_cast<char>(value | 0x80);
+    bytes_[at++] = static_cast<char>(value);
+    size_ = at;
   }
 
   // An event: its reason, three names of `who`, three of its subject, and numbers.
   std::array<char, event_why_max_bytes + 8 * event_name_max_bytes> bytes_;
-  char* end_;
+  std::size_t size_ = 0;
 };
 
 /// How many at the end of its history that entry has brought.
@@ -230,12 +218,8 @@ class recorder {
 
 }  // namespace
 
-void record_events(machine::tables& t, std::uint32_t error) {
+void write_events(machine::tables& t, std::uint32_t error) {
   if (t.level() >= events_level) recorder{t}.record(error);
-  t.is_judged = false;
-  t.noted.clear();
-  t.vms_and_nodes.replaced().vms.clear();
-  t.vms_and_nodes.replaced().nodes.clear();
 }
 
 void begin_change(machine::tables& t, const pb::ConfChange& change) {

@@ -3,7 +3,7 @@
 
     events.py --bin BLIXARD [--smoke] [--json FILE]
 
-Counted as in rights.py, by callgrind, in one node with TLS. The share is what `record_events` executes with all that
+Counted as in rights.py, by callgrind, in one node with TLS. The share is what `write_events` executes with all that
 it calls, and so leaves out the name that a VM's own history has.
 
 Exit codes: 0 it ran (met targets or not), 1 something failed.
@@ -30,7 +30,7 @@ TARGETS = {"put": 0.0, "vm create": 0.02, "vm delete": 0.02, "quota set": 0.02}
 def of_events(counted: Counted) -> int:
     """Of the last count. A dump names a function once, and has the cost of a call on the line behind it."""
     dump = max(counted.folder.glob("out.*"), key=lambda path: int(path.suffix[1:])).read_text(errors="replace")
-    ids = set(re.findall(r"^c?fn=\((\d+)\) blixard::state::record_events\(", dump, re.M))
+    ids = set(re.findall(r"^c?fn=\((\d+)\) blixard::state::write_events\(", dump, re.M))
     calls = re.findall(r"^cfn=\((\d+)\).*\ncalls=.*\n\S+ (\d+)", dump, re.M)
     return sum(int(cost) for called, cost in calls if called in ids)
 
@@ -60,7 +60,7 @@ def measure(folder: pathlib.Path, program: str, times: int) -> dict[str, tuple[f
             figures[what] = (of_events(counted) / len(commands),
                              (executed - idle * seconds / idle_seconds) / len(commands))
         if figures["vm create"][0] == 0:
-            raise Failed("callgrind does not name record_events: the program needs its symbols")
+            raise Failed("callgrind does not name write_events: the program needs its symbols")
         return figures
     finally:
         counted.node.end()
