@@ -195,8 +195,23 @@ TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_bef
   commit("access_set { name: 'alice' }");
   apply();
   tick();
+  ASSERT_EQ(proposed().size(), 2U);
+  EXPECT_TRUE(proposed()[0].has_kv_put() != proposed()[1].has_kv_put());
+  for (const auto& batch : seen.proposals_batches)
+    EXPECT_NE(batch.list[0].from.connection, connection_id{1});
+  const auto note = proposed()[proposed()[0].has_event_note() ? 0 : 1];
+  EXPECT_EQ(note.who().name(), "alice");
+  EXPECT_EQ(note.event_note().why().code(), pb::Why::ASKED_FOR_KEYS);
+}
+
+TEST_F(door, says_who_asks_for_a_change_of_the_cluster_whatever_the_client_says) {
+  const auto request = written<pb::AdminRequest>("transfer: 2 who { name: 'alice' }");
+  sends(of_node(2), frame_kind::admin, to_slice(request), 1);
+  tick();
   ASSERT_EQ(proposed().size(), 1U);
-  EXPECT_EQ(seen.proposals_batches[0].list[0].from.connection, connection_id{2});
+  EXPECT_EQ(proposed()[0].event_note().why().code(), pb::Why::ASKED_TO_LEAD);
+  EXPECT_EQ(proposed()[0].who().name(), "");
+  EXPECT_EQ(proposed()[0].who().node(), 2U);
 }
 
 TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
