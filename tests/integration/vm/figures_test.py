@@ -88,11 +88,12 @@ class Tenants(tls_test.TlsCase):
 
 
 class Guest(Case):
-    def test_a_guest_says_how_much_of_its_memory_it_uses(self):
+    def test_a_guest_says_how_much_of_its_memory_and_of_its_disk_it_uses(self):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
-        subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
-        nodes = self.cluster(1, "--backend", "qemu")
+        made = subprocess.check_output([ROOT / "scripts/guest", "--print"], text=True).strip() + "-agent"
+        subprocess.run([ROOT / "scripts/guest", "--agent"], env=environment(BLIXARD_GUEST_DIR=made), check=True)
+        nodes = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": made})
         nodes.ok("vm", "create", "web", "--memory", "192M", "--disk", "64M")
         nodes.ok("wait", "vm", "web", "--timeout", str(BOOT_SECONDS), timeout=BOOT_SECONDS + 5)
 
@@ -102,7 +103,18 @@ class Guest(Case):
         now = figures()
         self.assertTrue(4 * MIB < now["guest_memory_bytes"] < min(192 * MIB, now["host_memory_bytes"]), now)
         self.assertLess(now["disk_stored_bytes"], MIB, "nothing was written")
-        self.assertNotIn("disk_full_percent", now, "it has no agent")
+        self.assertNotIn("disk_full_percent", now, "it has no file system")
+
+        fills = "mke2fs /dev/vda && mkdir /m && mount -t ext4 /dev/vda /m && yes | head -c 30000000 >/m/x && sync"
+        eventually("its agent runs", lambda: nodes.ctl("vm", "exec", "web", "true")[0] == 0)
+        nodes.ok("vm", "exec", "web", "--", "sh", "-c", fills, timeout=BOOT_SECONDS)
+        nodes.ok("vm", "pause", "web")
+        nodes.ok("vm", "resume", "web")  # a guest is asked when it begins to run
+        eventually(figures, lambda: figures().get("disk_full_percent", 0) > 45, BOOT_SECONDS)
+        now = nodes.ok("vm", "figures", "web")
+        self.assertEqual([one["mount"] for one in now["file_systems"]], ["/m"])
+        self.assertLess(now["figures"]["disk_full_percent"], 55)
+        eventually(figures, lambda: 28 * MIB < figures()["disk_stored_bytes"] < 38 * MIB)
 
 
 if __name__ == "__main__":
