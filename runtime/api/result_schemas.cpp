@@ -39,6 +39,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Node", "nodes", "node show"},
     {"NodeList", "nodes", "node list|node cordon|node uncordon|node drain|node undrain"},
     {"ClusterStatus", "status", "cluster status"},
+    {"Forecast", "forecast", "cluster plan"},
     {"Members", "joined", "cluster join|cluster remove"},
     {"Digest", "digest", "cluster digest"},
     {"Key", "kv", "kv get|kv put|kv cas"},
