@@ -16,6 +16,7 @@ static_assert(static_cast<int>(change::open) == pb::CopiesChange::OPEN);
 static_assert(any_may_be_newest == former_cluster);
 static_assert(static_cast<int>(change::in_sync) == pb::CopiesChange::IN_SYNC);
 static_assert(static_cast<int>(change::refit) == pb::CopiesChange::REFIT);
+static_assert(static_cast<int>(change::verify) == pb::CopiesChange::VERIFY);
 
 namespace {
 
@@ -36,6 +37,8 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
   d.generation = vm.copies_generation();
   d.open = vm.disks_open();
   d.opener = vm.disks_opener();
+  d.verify = vm.verifying().id();
+  d.repair_from = node_id{vm.verifying().repair_from()};
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
@@ -60,6 +63,19 @@ pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
   out.set_disks(w.disks);
   out.set_differed(w.differed);
   for (const auto node : w.stamped) out.add_stamped(node.value());
+  if (w.what != change::verify) return out;
+  auto& verified = *out.mutable_verified();
+  verified.set_id(w.verify);
+  verified.set_unreadable(w.unreadable);
+  for (const auto& found : w.found) {
+    auto& one = *verified.add_copies();
+    one.set_node(found.node.value());
+    one.set_differing(found.differing);
+    one.set_more(found.more);
+    one.set_first_block(found.first);
+    one.set_unreadable(found.unreadable);
+    one.set_repaired(found.repaired);
+  }
   return out;
 }
 

@@ -21,4 +21,9 @@ using node_addresses = std::map<node_id, std::string>;
 /// What is to be proposed for it.
 [[nodiscard]] pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self);
 
+/// It says how far something is: that is worth one try, since nothing confirms it.
+[[nodiscard]] inline bool is_progress(const wish& w) noexcept {
+  return w.what == change::progress || (w.what == change::verify && w.found.empty());
+}
+
 }  // namespace blixard::copies

@@ -7,12 +7,14 @@
 
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "runtime/copies/range_set.hpp"
 #include "runtime/copies/relay.hpp"
+#include "runtime/copies/scan.hpp"
 
 namespace blixard::copies {
 
@@ -79,6 +81,7 @@ struct peer {
   backlog ranges;
   std::uint64_t differs = 0;           // ranges of a whole file that were others than here
   std::optional<std::uint32_t> flush;  // the guest's, that makes ranges.syncing durable
+  std::unique_ptr<scan> verified;      // by the comparison that is asked for; null: not begun
 
   // Late: first_late is the number of the oldest that has not arrived
   std::deque<late_op> late;

@@ -148,7 +148,7 @@ void relay::arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms) {
     ++p->first_late;
   }
   release_late(slot_of(*p), now_ms);
-  if (guest_ == guest::gone) settle(now_ms);
+  if (guest_ == guest::gone || verifying_.still_until_ms != 0) settle(now_ms);
 }
 
 /// The guest hears of what has arrived, and of what may be late by now.

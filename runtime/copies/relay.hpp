@@ -39,6 +39,11 @@ inline constexpr std::uint64_t silence_ms = 2'000;
 /// One that lives and does not come to an end with what it was asked for is lost after this.
 inline constexpr std::uint64_t stuck_ms = 20'000;
 
+/// Of a comparison that somebody has asked for: what is looked at in one standstill (1 MiB), and
+/// the count at which it ends for a copy.
+inline constexpr std::uint32_t still_ranges_max = 16;
+inline constexpr std::uint64_t differences_max = 256;
+
 /// What a copy may not have yet of what the guest was told is done: 64 MiB.
 inline constexpr std::uint64_t late_ranges_max = 1'024;
 
@@ -72,6 +77,7 @@ struct action {
     dial,         // connect to `copy`: then connected() or lost()
     hang_up,      // close what there is to `copy`, and end its jobs; nothing of it is told any more
     compare,      // `ranges` here and on `copy`, by checksum; holes are equal to zeroes
+    verify,       // the same, then looked(); a read that fails ends no link
     copy_ranges,  // `ranges` from here to `copy`
     sync,         // what `copy` has, to its disk
     write_stamp,  // `mark` to `copy`, maybe the own one: sync its data, then write and sync it
@@ -100,6 +106,13 @@ struct standing {
   bool connected = false;
   std::uint32_t percent = 0;  // behind: of what it had missed, brought there since
   std::string why;            // not in step: the reason, where there is one to tell
+};
+
+/// What came of action::kind::verify.
+struct sight {
+  std::uint64_t differ = 0;  // bit i stands for its i-th range
+  bool unreadable_here = false;
+  bool unreadable_there = false;
 };
 
 struct peer;
@@ -173,6 +186,7 @@ class relay {
 
   /// `differ`, of a comparison: bit i stands for its i-th range. A job that was ended is ignored.
   void finished(std::uint32_t job, std::uint64_t differ, std::uint64_t now_ms);
+  void looked(std::uint32_t job, const sight& seen, std::uint64_t now_ms);
 
   // --- time
 
@@ -217,6 +231,26 @@ class relay {
     std::uint64_t size = 0;  // ranges; 0: there is none
     std::uint64_t copied = 0;
     bool last = false;  // the guest stands still in it
+  };
+  /// An action::kind::verify that is under way.
+  struct open_look {
+    std::uint32_t number = 0;
+    node_id copy;
+    stretch ranges;
+    clock_ms since_ms = 0;
+    bool is_sure = false;  // the guest has stood still since, and the copy had everything
+    bool counts = true;    // false: of a comparison that has ended
+  };
+  /// The comparison that the cluster has asked for.
+  struct verification {
+    std::uint64_t id = 0;  // 0: none
+    clock_ms next_ms = 0;  // no look and no standstill before
+    clock_ms still_since_ms = 0;
+    clock_ms still_until_ms = 0;  // 0: the guest does not stand still for it
+    bool still_looked = false;
+    std::uint32_t stills_in_vain = 0;  // in a row
+    std::uint32_t told_percent = 0;
+    clock_ms told_ms = 0;
   };
   enum class guest : std::uint8_t { waits, runs, told_to_stop, still, gone };
 
@@ -266,6 +300,16 @@ class relay {
   void join(peer& p, clock_ms now_ms);
   void let_go_on();
 
+  // relay_verify.cpp: comparing copies that are in step
+  void verify_anew();
+  [[nodiscard]] peer* one_to_verify() const noexcept;
+  void verify(clock_ms now_ms);
+  void verify_while_still(peer& p, clock_ms now_ms);
+  void look(const peer& p, stretch ranges, clock_ms now_ms);
+  void end_pass(peer& p, clock_ms now_ms);
+  void drop_looks(peer& p);
+  [[nodiscard]] std::optional<wish> news_of_verify(clock_ms now_ms);
+
   // relay_wishes.cpp: what the cluster is to decide
   [[nodiscard]] std::optional<wish> next_wish(clock_ms now_ms);
   [[nodiscard]] std::optional<bool> is_outdone() const;
@@ -296,6 +340,8 @@ class relay {
   std::uint32_t last_job_ = 0;
   node_id brought_up_;  // the copy that is worked on
   round round_;
+  verification verifying_;
+  std::vector<open_look> looks_;
 
   stamp own_;
   std::string own_why_;

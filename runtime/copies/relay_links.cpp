@@ -81,6 +81,7 @@ void relay::apply(const decision& d, clock_ms now_ms) {
   decided_ = true;
   decision_ = d;
   update_peers();
+  if (d.verify != verifying_.id) verify_anew();
   const bool ours = (d.open && (d.opener == settings_.opener || planted(copies_bug::any_opener))) ||
                     planted(copies_bug::begins_undecided);
   const bool begins = ours && !begun_;
@@ -290,6 +291,8 @@ std::uint64_t relay::wake_ms() const noexcept {
     if (time > settled_ms_) wake = std::min(wake, time);
   };
   at(own_retry_ms_);
+  at(verifying_.next_ms);
+  at(verifying_.still_until_ms);
   for (const auto& p : peers_) {
     if (!p) continue;
     if (p->connected && p->owes != 0)

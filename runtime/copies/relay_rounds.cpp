@@ -78,6 +78,7 @@ void relay::finished(std::uint32_t number, std::uint64_t differ, std::uint64_t n
     case action::kind::write_stamp:
       p.word = j.mark;
       break;
+    case action::kind::verify:
     case action::kind::forward:
     case action::kind::answer:
     case action::kind::dial:
@@ -98,6 +99,7 @@ void relay::drop_jobs(peer& p) {
     if (j.what == action::kind::copy_ranges) p.ranges.missed.insert(j.ranges);
   }
   std::erase_if(jobs_, [&](const job& j) { return j.copy == p.node; });
+  drop_looks(p);
 }
 
 // --- rounds
@@ -122,7 +124,7 @@ peer* relay::one_to_bring_up() noexcept {
 
 void relay::bring_up(clock_ms now_ms) {
   auto* const p = one_to_bring_up();
-  if (p == nullptr) return let_go_on();
+  if (p == nullptr) return verify(now_ms);
   auto& r = p->ranges;
   if (p->came_late && guest_ != guest::still) return ask_to_stand_still(*p, now_ms);
   p->came_late = false;
@@ -194,6 +196,8 @@ void relay::join(peer& p, clock_ms now_ms) {
 void relay::let_go_on() {
   if (guest_ != guest::still) return;
   guest_ = guest::runs;
+  verifying_.still_until_ms = 0;
+  for (auto& one : looks_) one.is_sure = false;
   actions_.push_back({.what = action::kind::go_on});
 }
 

@@ -59,7 +59,7 @@ std::optional<wish> relay::next_wish(clock_ms now_ms) {
     return is_finished() || !has_drained(now_ms) ? std::nullopt : std::optional{w};
   }
   auto* const p = find(brought_up_);
-  if (p == nullptr) return {};
+  if (p == nullptr) return news_of_verify(now_ms);
   const bool compared = p->ranges.unknown.empty() && jobs_of(p->node) == 0;
   if (compared && !p->ranges.missed.empty() && !is_mixture(*p)) return about(*p, change::rewrite);
   return progress_of(*p, now_ms);
@@ -153,7 +153,8 @@ bool relay::is_mixture(const peer& p) const noexcept {
 /// mixture as one. Asks for what is missing.
 bool relay::stamp_for(wish& w, clock_ms now_ms) {
   const bool gives_up = w.what == change::out && w.copy == settings_.self;
-  if (w.what == change::progress || gives_up || planted(copies_bug::not_stamped)) return true;
+  const bool is_news = w.what == change::progress || w.what == change::verify;
+  if (is_news || gives_up || planted(copies_bug::not_stamped)) return true;
   stamp whole{.generation = w.generation + 1, .is = stamp::word::whole, .basis = own_.basis};
   bool all = is_stamped(settings_.self, own_, whole, now_ms);
   whole.basis = basis_of(w.generation);

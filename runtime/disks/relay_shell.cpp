@@ -322,6 +322,7 @@ void relay_shell::act_on(const action& a) {
       if (auto* w = find_way(a.copy)) close(*w);
       return;
     case action::kind::compare:
+    case action::kind::verify:
     case action::kind::copy_ranges:
     case action::kind::sync:
     case action::kind::write_stamp:

@@ -89,6 +89,7 @@ class relay_shell {
     std::uint32_t left = 0;  // answers of the copy
     bool done_here = true;   // the helper's part
     std::vector<checksum> here, there;
+    copies::sight seen = {};  // of verify
   };
 
   relay_shell(relay_thread::settings s, int wake);

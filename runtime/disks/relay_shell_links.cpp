@@ -96,7 +96,12 @@ void relay_shell::on_message(way& w, const message_stream::received& m) {
     const bool whole = m.head.result == errc::ok && m.body.size() == o.request.length;
     return answer(number, whole ? 0 : EIO, whole ? slice::copy_of(m.body) : slice{});
   }
-  if (m.head.result != errc::ok) return fail(w.node, text_of(m.body));
+  if (m.head.result != errc::ok) {
+    auto* const j = use == of_job ? find_job(number) : nullptr;
+    if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
+    note("node " + to_string(w.node) + " cannot read its copy: " + text_of(m.body));
+    j->seen.unreadable_there = true;
+  }
   if (use == of_late) {
     if (m.head.what == verb::flush) w.late.flushed();
     relay_->arrived(w.node, number, now_ms_);
@@ -235,7 +240,8 @@ void relay_shell::start_job(const action& a) {
   job j{.number = a.job, .what = a.what, .copy = a.copy, .here = {}, .there = {}};
   const std::uint64_t number = of_job << use_shift | a.job;
   local_job here{.number = a.job, .ranges = a.ranges, .mark = a.mark};
-  if (a.what == action::kind::compare) {
+  const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
+  if (compares) {
     here.what = local_job::kind::compare;
     j.there.resize(a.ranges.count);
     where_.for_each_place(a.ranges, [&](const place& p, std::uint32_t first) {
@@ -256,9 +262,12 @@ void relay_shell::start_job(const action& a) {
                 .offset = a.mark.generation,
                 .length = told_with(a.mark)});
   }
-  j.done_here = !is_own && j.left == 1 && a.what != action::kind::compare;
-  if (!j.done_here && !helper_->post(here))
-    return fail(a.copy, "no thread is available to read the local disk");
+  j.done_here = !is_own && j.left == 1 && !compares;
+  if (!j.done_here && !helper_->post(here)) {
+    if (a.what != action::kind::verify)
+      return fail(a.copy, "no thread is available to read the local disk");
+    j.done_here = j.seen.unreadable_here = true;
+  }
   jobs_.push_back(std::move(j));
 }
 
@@ -266,7 +275,7 @@ void relay_shell::on_job(way& w, const message_stream::received& m) {
   relay_->heard(w.node, now_ms_);
   auto* const j = find_job(m.head.op & number_mask);
   if (m.head.what == verb::alive || j == nullptr || j->left == 0) return;
-  if (m.head.what == verb::checksums) {
+  if (m.head.what == verb::checksums && m.head.result == errc::ok) {
     const auto first = (m.head.op >> first_shift) & 0xFFFF;
     if (m.body.size() != ranges_in(m.head.length) * checksum_bytes ||
         first + ranges_in(m.head.length) > j->there.size())
@@ -286,7 +295,10 @@ void relay_shell::hear_helper() {
   for (auto& r : results) {
     auto* const j = find_job(r.number);
     if (j == nullptr) continue;  // ended meanwhile
-    if (r.failure) {
+    if (r.failure && j->what == action::kind::verify) {
+      note("the local disk: " + r.failure->message);
+      j->seen.unreadable_here = true;
+    } else if (r.failure) {
       const auto copy = j->copy;
       std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
       fail(copy, (copy == who_.self ? "" : "the local disk: ") + r.failure->message);
@@ -315,13 +327,17 @@ void relay_shell::send_parts(job& j, std::vector<local_result::part>& parts) {
 
 void relay_shell::finish_if_done(job& j) {
   if (j.left > 0 || !j.done_here) return;
-  std::uint64_t differ = 0;
+  auto seen = j.seen;
   static_assert(copies::compare_ranges_max <= 64);
-  for (std::size_t i = 0; i < j.there.size(); ++i)
-    if (j.here[i] != j.there[i]) differ |= std::uint64_t{1} << i;
+  for (std::size_t i = 0; i < std::min(j.here.size(), j.there.size()); ++i)
+    if (j.here[i] != j.there[i]) seen.differ |= std::uint64_t{1} << i;
   const auto number = j.number;
+  const bool verifies = j.what == action::kind::verify;
   std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
-  relay_->finished(number, differ, now_ms_);
+  if (verifies)
+    relay_->looked(number, seen, now_ms_);
+  else
+    relay_->finished(number, seen.differ, now_ms_);
   may_have_news_ = true;
 }
 

@@ -41,16 +41,23 @@ std::string encode(const copies::decision& d) {
                       {"stamp", c.stamp},
                       {"placed", c.placed},
                       {"address", c.address}});
-  return json{{"generation", d.generation},
-              {"open", d.open},
-              {"opener", d.opener},
-              {"copies", std::move(copies)}}
+  return json{{"generation", d.generation}, {"open", d.open},
+              {"opener", d.opener},         {"copies", std::move(copies)},
+              {"verify", d.verify},         {"repair_from", d.repair_from.value()}}
       .dump();
 }
 
 std::string encode(const copies::wish& w) {
   json stamped = json::array();
   for (const auto node : w.stamped) stamped.push_back(node.value());
+  json found = json::array();
+  for (const auto& f : w.found)
+    found.push_back({{"node", f.node.value()},
+                     {"differing", f.differing},
+                     {"more", f.more},
+                     {"first", f.first},
+                     {"unreadable", f.unreadable},
+                     {"repaired", f.repaired}});
   return json{{"what", change_names.at(static_cast<std::size_t>(w.what))},
               {"generation", w.generation},
               {"copy", w.copy.value()},
@@ -58,7 +65,10 @@ std::string encode(const copies::wish& w) {
               {"opener", w.opener},
               {"stamped", std::move(stamped)},
               {"disks", w.disks},
-              {"differed", w.differed}}
+              {"differed", w.differed},
+              {"verify", w.verify},
+              {"unreadable", w.unreadable},
+              {"found", std::move(found)}}
       .dump();
 }
 
@@ -69,6 +79,8 @@ tl::expected<copies::decision, error> decode_decision(std::string_view text) {
     d.generation = j.at("generation").get<std::uint64_t>();
     d.open = j.at("open").get<bool>();
     d.opener = j.at("opener").get<std::uint64_t>();
+    d.verify = j.value("verify", std::uint64_t{0});
+    d.repair_from = node_id{j.value("repair_from", std::uint64_t{0})};
     for (const auto& c : j.at("copies"))
       d.copies.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
                           .state = by_name<copy_state>(state_names, c.at("state")),
@@ -91,6 +103,15 @@ tl::expected<copies::wish, error> decode_wish(std::string_view text) {
     w.disks = j.value("disks", 0U);
     w.differed = j.value("differed", std::uint64_t{0});
     for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());
+    w.verify = j.value("verify", std::uint64_t{0});
+    w.unreadable = j.value("unreadable", std::uint64_t{0});
+    for (const auto& f : j.value("found", json::array()))
+      w.found.push_back({.node = node_id{f.at("node").get<std::uint64_t>()},
+                         .differing = f.at("differing").get<std::uint64_t>(),
+                         .more = f.at("more").get<bool>(),
+                         .first = f.at("first").get<std::uint64_t>(),
+                         .unreadable = f.at("unreadable").get<std::uint64_t>(),
+                         .repaired = f.at("repaired").get<bool>()});
     return w;
   });
 }

@@ -116,6 +116,29 @@ bool is_about_one_copy(pb::CopiesChange::What what) noexcept {
          what != pb::CopiesChange::REFIT;
 }
 
+/// What a comparison says changes no copy, and holds whatever has been decided since.
+tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
+                                    std::int64_t now_ms) {
+  const auto& news = change.verified();
+  if (vm.verifying().id() != news.id())
+    return refused(errc::conflict, "that comparison of its copies has ended");
+  if (static_cast<std::uint32_t>(news.copies_size()) > copies_max)
+    return refused(errc::invalid_argument, "it has not so many copies");
+  if (news.copies().empty()) {
+    vm.mutable_verifying()->set_begun(true);
+    vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
+    return {};
+  }
+  vm.clear_verifying();
+  auto& found = *vm.mutable_verified();
+  found = news;
+  found.set_time_ms(now_ms);
+  found.set_node(change.node());
+  found.clear_disks();
+  for (const auto& disk : vm.disks()) found.add_disks(disk.id());
+  return {};
+}
+
 tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
   if (vm.copies_generation() == generation || planted(copies_bug::any_generation)) return {};
   return refused(errc::conflict, "its copies have generation " +
@@ -129,6 +152,8 @@ tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& chan
                                         std::int64_t now_ms) {
   if (vm.node() == 0 || vm.node() != change.node())
     return refused(errc::conflict, "node " + std::to_string(change.node()) + " does not run it");
+  if (change.what() == pb::CopiesChange::VERIFY && vm.has_verifying())
+    return take_news(vm, change, now_ms);
   if (auto current = check_generation(vm, change.generation()); !current) return current;
   if (change.disks() != 0 && change.disks() != static_cast<std::uint32_t>(vm.disks_size()))
     return refused(errc::conflict, "it has " + std::to_string(vm.disks_size()) + " disks, not " +

@@ -14,6 +14,7 @@
 #include "runtime/base/fault.hpp"
 #include "runtime/base/process.hpp"
 #include "runtime/base/system.hpp"
+#include "runtime/copies/entries.hpp"
 #include "runtime/guard/child.hpp"
 #include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/files.hpp"
@@ -170,7 +171,7 @@ void guard_line::carry_wish() {
   const auto wish = decode_wish(vm_.state.wish);
   if (!wish) return vm_.log("warn", wish.error().message);
   vm_.environment.wish(vm_.id, *wish);
-  if (wish->what != copies::change::progress) wish_ms_ = vm_.now_ms + wish_again_ms;
+  if (!copies::is_progress(*wish)) wish_ms_ = vm_.now_ms + wish_again_ms;
 }
 
 // ------------------------------------------------------------------ its end

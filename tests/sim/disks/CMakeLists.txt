@@ -4,7 +4,7 @@ list(REMOVE_ITEM disks_sources main.cpp)
 if(BLIXARD_TOGETHER)
   blixard_together(disks_sources
     "cluster.cpp guard.cpp guest.cpp host.cpp"
-    "memory.cpp options.cpp trouble.cpp wire.cpp world.cpp")
+    "memory.cpp options.cpp trouble.cpp verify.cpp wire.cpp world.cpp")
 endif()
 add_library(blixard_disks_sim STATIC ${disks_sources})
 target_link_libraries(blixard_disks_sim PUBLIC blixard_copies blixard_state blixard_proto)
@@ -22,7 +22,9 @@ add_executable(blixard-disks-sim main.cpp ${disks_heap})
 target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
 
 add_test(NAME disks_sim_smoke COMMAND blixard-disks-sim --seeds ${disks_seeds} --quiet)
-set_tests_properties(disks_sim_smoke PROPERTIES LABELS "sim" TIMEOUT 600)
+math(EXPR verify_seeds "${disks_seeds} / 4")
+add_test(NAME disks_sim_verify COMMAND blixard-disks-sim --verify --seeds ${verify_seeds} --quiet)
+set_tests_properties(disks_sim_smoke disks_sim_verify PROPERTIES LABELS "sim" TIMEOUT 600)
 
 # Planted bugs: as tests/sim has them, with the sources of what is decided compiled once more.
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
@@ -41,8 +43,12 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       killed_is_closed old_writer_stays rewrite_undecided silence_ignored lease_outlived
       started_anywhere not_stamped standstill_while_held never_slower any_generation
       first_is_newest stamps_compete late_without_end late_is_closed compared_in_cache
-      place_keeps_generation rests_while_it_runs back_after_use)
+      place_keeps_generation rests_while_it_runs back_after_use
+      verified_while_it_runs verify_repairs)
     set(more)
+    if(name MATCHES ^verif)
+      set(more --verify)
+    endif()
     if(name STREQUAL place_keeps_generation)  # few copies are taken away and come back where all else happens, too
       set(more --faults 60 --without refitted --without cluster_lost --without put_back --without moved)
     endif()

@@ -72,6 +72,7 @@ void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64
 }
 
 void cluster::propose(host& from, const copies::wish& wish) {
+  world_.check_found(wish);
   world_.tempt(wish.copy ? world_.at(wish.copy) : from);
   propose(
       from, [this, entry = change_of(wish, {}, from.id)](view& v) { return carry_out(v, entry); },
@@ -106,6 +107,7 @@ bool cluster::begin_anew() {
   next->vm.set_generation(latest().vm.generation());
   leaves_host(*next);
   next->left_on = 0;
+  next->vm.clear_verifying();
   views_.push_back(std::move(next));
   std::ranges::fill(lease_ends_, 0);
   return true;

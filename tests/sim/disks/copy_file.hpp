@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <vector>
 
 #include "runtime/copies/relay.hpp"
@@ -14,6 +15,7 @@ namespace blixard::sim::disks {
 /// Numbers of writes grow; 0: never written.
 using record = std::uint64_t;
 inline constexpr std::uint64_t cells_per_range = 2;
+inline constexpr unsigned noise_shift = 40;  // above all numbers of writes
 
 struct copy_file {
   explicit copy_file(std::size_t cells) : cached(cells), durable(cells) {}
@@ -22,6 +24,30 @@ struct copy_file {
   std::vector<record> durable;
   copies::stamp stamp;
   bool is_original = true;  // the stamp was written for this very file
+
+  /// Bytes that have rotted: a cell reads as something else for as long as it holds that write.
+  struct flaw {
+    record of = 0;
+    std::uint64_t noise = 0;
+  };
+  std::map<std::size_t, flaw> flaws;  // by cell
+
+  [[nodiscard]] std::vector<record> read(std::size_t first, std::size_t count) const {
+    const auto begin = cached.begin() + std::ptrdiff_t(first);
+    std::vector<record> out{begin, begin + std::ptrdiff_t(count)};
+    for (auto f = flaws.lower_bound(first); f != flaws.end() && f->first < first + count; ++f)
+      if (cached[f->first] == f->second.of) out[f->first - first] |= f->second.noise << noise_shift;
+    return out;
+  }
+  /// What was read elsewhere, as it was read.
+  void write(std::size_t first, const std::vector<record>& what) {
+    for (const auto r : what) {
+      cached[first] = r & ((record{1} << noise_shift) - 1);
+      flaws.erase(first);
+      if (r != cached[first]) flaws[first] = {.of = cached[first], .noise = r >> noise_shift};
+      ++first;
+    }
+  }
 
   void sync() { durable = cached; }
   /// Of what was not synced, any part is there.

@@ -13,6 +13,21 @@ using kind = copies::action::kind;
 
 constexpr us dial_timeout = 2 * second;
 
+std::vector<record> read_on(const host& h, copies::stretch ranges) {
+  return h.file.read(ranges.first * cells_per_range, ranges.count * cells_per_range);
+}
+
+std::uint64_t differences(const std::vector<record>& here, const std::vector<record>& there) {
+  std::uint64_t differ = 0;
+  for (std::size_t i = 0; i < there.size(); ++i)
+    if (there[i] != here[i]) differ |= std::uint64_t{1} << (i / cells_per_range);
+  return differ;
+}
+
+bool cannot_read(const host& h, copies::stretch ranges) {
+  return h.unreadable && *h.unreadable >= ranges.first && *h.unreadable < ranges.end();
+}
+
 }  // namespace
 
 guard::guard(world& w, host& on, std::uint64_t assignment)
@@ -159,6 +174,8 @@ void guard::carry_out(const copies::action& a) {
       return;
     case kind::compare:
       return compare(a);
+    case kind::verify:
+      return verify(a);
     case kind::copy_ranges:
       return copy(a);
     case kind::sync:
@@ -288,10 +305,7 @@ us guard::sync_takes(const host& h) {
 
 // --- jobs
 
-std::vector<record> guard::read(copies::stretch ranges) const {
-  const auto first = host_.file.cached.begin() + std::ptrdiff_t(ranges.first * cells_per_range);
-  return {first, first + std::ptrdiff_t(ranges.count * cells_per_range)};
-}
+std::vector<record> guard::read(copies::stretch ranges) const { return read_on(host_, ranges); }
 
 void guard::forward(const copies::action& a) {
   const auto& r = guest_.at(a.op);
@@ -334,17 +348,36 @@ void guard::compare(const copies::action& a) {
   const bool reads_first = world_.chance.one_in(2);
   ask(
       links_[a.copy], world_.takes(2 * ms),
-      [ranges = a.ranges](host& h) {
-        const auto first = h.file.cached.begin() + std::ptrdiff_t(ranges.first * cells_per_range);
-        return std::vector<record>{first, first + std::ptrdiff_t(ranges.count * cells_per_range)};
-      },
+      [ranges = a.ranges](host& h) { return read_on(h, ranges); },
       [this, a, reads_first, before = read(a.ranges)](const std::vector<record>& there) {
-        const auto here = reads_first ? before : read(a.ranges);
-        std::uint64_t differ = 0;
-        for (std::size_t i = 0; i < there.size(); ++i)
-          if (there[i] != here[i]) differ |= std::uint64_t{1} << (i / cells_per_range);
-        core_->finished(a.job, differ, now_ms());
+        core_->finished(a.job, differences(reads_first ? before : read(a.ranges), there), now_ms());
         world_.tempt(world_.at(a.copy));
+      });
+}
+
+/// The same; the file here may take longer than any copy may be silent.
+void guard::verify(const copies::action& a) {
+  guest_.copies_while_still(a.ranges.count);
+  const bool reads_first = world_.chance.one_in(2);
+  const bool is_slow = world_.reads_slowly && world_.chance.one_in(8);
+  const us takes_here = is_slow ? world_.chance.between(1, 25) * second : world_.takes(1 * ms);
+  const auto c = links_[a.copy];
+  ask(
+      c, world_.takes(2 * ms),
+      [ranges = a.ranges](host& h) {
+        return std::pair{read_on(h, ranges), cannot_read(h, ranges)};
+      },
+      [this, a, c, reads_first, takes_here, before = read(a.ranges)](const auto& there) {
+        later(takes_here, [this, a, c, reads_first, before, there] {
+          if (!c->is_open) return;
+          core_->looked(a.job,
+                        {.differ = differences(reads_first ? before : read(a.ranges), there.first),
+                         .unreadable_here = cannot_read(host_, a.ranges),
+                         .unreadable_there = there.second},
+                        now_ms());
+          act();
+          world_.tempt(world_.at(a.copy));
+        });
       });
 }
 
@@ -361,7 +394,7 @@ void guard::copy(const copies::action& a) {
         [first = a.ranges.first * cells_per_range, data](host& h) {
           if (h.file.stamp.is == copies::stamp::word::whole)
             throw failure("a mixture says so", "on host " + std::to_string(h.id.value()));
-          std::ranges::copy(data, h.file.cached.begin() + std::ptrdiff_t(first));
+          h.file.write(first, data);
           return true;
         },
         [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });

@@ -68,6 +68,7 @@ class guard {
   void forward(const copies::action& a);
   void send_late(node_id to);
   void compare(const copies::action& a);
+  void verify(const copies::action& a);
   void copy(const copies::action& a);
   void write_own_stamp(const copies::action& a);
   /// Has the receiver at the other end do something with its file that takes a while, and goes on

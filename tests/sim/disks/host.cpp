@@ -218,8 +218,7 @@ void host::start_guard(std::uint64_t assignment) {
 void host::carry_wish() {
   const auto& wish = vm->wanted();
   if (!wish) return carried_.reset();
-  if (carried_ == wish &&
-      (wish->what == copies::change::progress || world_.now() < carried_at_ + 300 * ms))
+  if (carried_ == wish && (copies::is_progress(*wish) || world_.now() < carried_at_ + 300 * ms))
     return;
   carried_ = wish;
   carried_at_ = world_.now();

@@ -27,9 +27,10 @@ class host {
   process daemon = 0;  // 0: none runs
   std::shared_ptr<guard> vm;
   us lease_until = 0;
-  us power_lost = 0;    // when it was last
-  us broken_until = 0;  // its disk refuses writes
-  us slow_until = 0;    // its syncs take seconds
+  us power_lost = 0;                        // when it was last
+  us broken_until = 0;                      // its disk refuses writes
+  us slow_until = 0;                        // its syncs take seconds
+  std::optional<std::uint64_t> unreadable;  // a range, for comparisons that somebody asks for
   copy_file file;
   std::shared_ptr<connection> writer;  // who may write to the file
   int under_way = 0;                   // requests of writers that are being carried out

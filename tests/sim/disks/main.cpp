@@ -16,10 +16,10 @@ using blixard::sim::wrong;
 
 constexpr const char* usage =
     "blixard-disks-sim [--seed N] [--seeds K] [--faults M] [--without FAULT]...\n"
-    "                  [--mutant NAME] [--hunt] [--quiet] [--list]\n"
+    "                  [--verify] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
     "Simulates K VMs whose disks have copies on several hosts, seeds N, N+1, ..., M faults each;\n"
     "exit code 1 if an invariant breaks. With --hunt: until one breaks; exit code 1 if none does.\n"
-    "For planted bugs (--mutant).\n";
+    "For planted bugs (--mutant). With --verify copies are compared, and their bytes rot.\n";
 
 struct arguments {
   options run;
@@ -30,8 +30,8 @@ struct arguments {
 
 bool is_switch(arguments& a, std::string_view name) {
   if (name == "--list") list<fault>(fault_count, plantable());
-  if (name != "--quiet" && name != "--hunt") return false;
-  (name == "--quiet" ? a.quiet : a.hunt) = true;
+  if (name != "--quiet" && name != "--hunt" && name != "--verify") return false;
+  (name == "--quiet" ? a.quiet : name == "--hunt" ? a.hunt : a.run.verifies) = true;
   return true;
 }
 

@@ -6,9 +6,9 @@ namespace blixard::sim::disks {
 namespace {
 
 constexpr std::array<std::string_view, fault_count> faults{
-    "daemon_killed", "host_killed", "power_lost",  "suspended",    "cut_off",
-    "put_back",      "disk_error",  "slow_disk",   "guest_killed", "moved",
-    "replaced",      "refitted",    "cluster_lost"};
+    "daemon_killed", "host_killed", "power_lost",   "suspended",    "cut_off",
+    "put_back",      "disk_error",  "slow_disk",    "guest_killed", "moved",
+    "replaced",      "refitted",    "cluster_lost", "verified",     "rotted"};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",           "copy_is_original", "old_writer_stays", "old_writer_starts",
@@ -93,6 +93,7 @@ std::string replay_command(const options& o) {
                         std::to_string(o.faults);
   for (std::size_t i = 0; i < fault_count; ++i)
     if (o.without[i]) command += " --without " + std::string{faults[i]};
+  if (o.verifies) command += " --verify";
   if (const auto name = planted_in(o); !name.empty()) command += " --mutant " + std::string{name};
   return command;
 }

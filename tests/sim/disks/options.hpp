@@ -26,8 +26,11 @@ enum class fault : std::uint8_t {
   replaced,       // a copy is taken from its host, and given to it anew
   refitted,       // the VM gets other disks while it runs
   cluster_lost,   // all hosts are killed, and the cluster is made anew of an older state
+  // With options::verifies:
+  verified,  // somebody has the copies compared, or repaired
+  rotted,    // bytes of a file become others, or cannot be read
 };
-inline constexpr std::size_t fault_count = 13;
+inline constexpr std::size_t fault_count = 15;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs of what surrounds the decisions, which the simulation does itself.
@@ -47,6 +50,7 @@ struct options {
   std::uint64_t seed = 1;
   std::uint64_t faults = 30;                // how many things go wrong
   std::array<bool, fault_count> without{};  // faults that the caller leaves out
+  bool verifies = false;                    // copies are compared, and rot
   mutant surroundings = mutant::none;
   copies_bug decisions = copies_bug::none;
 };

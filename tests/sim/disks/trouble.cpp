@@ -71,6 +71,10 @@ void world::strike(fault what, host& where) {
     case fault::refitted:
       if (where.vm && !where.is_still()) where.vm->refit();
       return;
+    case fault::verified:
+      return ask_to_verify(chance.one_in(3));
+    case fault::rotted:
+      return rot(where, chance.one_in(4));
     case fault::cluster_lost:
       if (!state.begin_anew()) return;
       for (const auto& h : hosts) {

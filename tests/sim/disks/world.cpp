@@ -29,6 +29,8 @@ world::world(const options& opt, bool tells)
   for (std::size_t i = 0; i < fault_count; ++i) {
     const auto f = static_cast<fault>(i);
     const bool drawn = f == fault::cluster_lost ? o.seed % 4 == 0
+                       : f == fault::verified   ? o.verifies
+                       : f == fault::rotted     ? o.verifies && chance.one_in(2)
                        : f == fault::refitted   ? o.seed % 3 == 2
                                                 : chance.one_in(2);
     if (!o.without[i] && drawn) drawn_.push_back(f);
@@ -169,6 +171,7 @@ void world::check_end() {
   const auto runs = [this] { return is_whole() || may_wait(); };
   until(runs, 300 * second, "a guest does not wait for ever");
   if (may_wait()) return;
+  if (o.verifies) check_comparisons();
   guest_writes = false;
   pass(3 * second);
   check_equal(false);

@@ -62,6 +62,7 @@ class world {
   bool guest_writes = true;
   us lag = 0;                  // how far copies may be behind
   bool guest_hurries = false;  // writes small pieces all over its disk, faster than they are copied
+  bool reads_slowly = false;   // for a comparison, where the VM runs
   std::uint64_t last_process = 0;
   outcome counts;
 
@@ -72,6 +73,8 @@ class world {
   [[nodiscard]] bool reach(const host& a, const host& b) const;
   /// All copies that the cluster has for good, and whose files prove it.
   [[nodiscard]] std::vector<const host*> good_copies() const;
+  /// What a comparison says differs has rotted.
+  void check_found(const copies::wish& w) const;
 
   /// For a failure: what is known of the copies.
   [[nodiscard]] std::string situation() const;
@@ -100,6 +103,12 @@ class world {
   [[nodiscard]] bool is_another_good(const host& where) const;
   void heal();
 
+  // Comparisons
+  void ask_to_verify(bool repair);
+  void rot(host& where, bool unreadable);
+  void verify_to_end(bool repair);
+  void check_comparisons();
+
   // The end
   void check_end();
   [[nodiscard]] bool is_whole() const;
@@ -111,6 +120,8 @@ class world {
   std::priority_queue<event> events_;
   std::set<std::pair<std::uint64_t, std::uint64_t>> cuts_;
   std::vector<fault> drawn_;
+  std::set<std::uint64_t> rotted_;  // ranges, on any host at any time
+  std::uint64_t last_noise_ = 0;
   bool tells_;
 };
 

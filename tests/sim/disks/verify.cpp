@@ -1,0 +1,100 @@
+// Comparisons of the copies (--verify): who asks for them, bytes that rot, and what they must find.
+#include <algorithm>
+#include <string>
+
+#include "messages/vm_copies.hpp"
+#include "tests/sim/disks/guard.hpp"
+#include "tests/sim/disks/host.hpp"
+#include "tests/sim/disks/world.hpp"
+#include "tests/sim/failure.hpp"
+
+namespace blixard::sim::disks {
+namespace {
+
+constexpr const char* finds_all = "a comparison finds what has rotted";
+constexpr const char* only_reads = "a comparison changes nothing";
+
+std::uint64_t ranges_that_differ(const copy_file& a, const copy_file& b) {
+  std::uint64_t count = 0;
+  for (std::size_t first = 0; first < a.cached.size(); first += cells_per_range)
+    if (a.read(first, cells_per_range) != b.read(first, cells_per_range)) ++count;
+  return count;
+}
+
+}  // namespace
+
+void world::ask_to_verify(bool repair) {
+  (void)state.commit([&](view& v) {
+    v.vm.mutable_verifying()->Clear();
+    v.vm.mutable_verifying()->set_id(state.index() + 1);
+    if (repair) v.vm.mutable_verifying()->set_repair_from(v.vm.node());
+    return true;
+  });
+}
+
+/// Mostly a few cells; now and then more than are counted.
+void world::rot(host& where, bool unreadable) {
+  for (auto left = chance.one_in(30) ? 4 * cells : chance.between(1, 6); left > 0; --left) {
+    const auto cell = chance.below(cells);
+    where.file.flaws[cell] = {.of = where.file.cached[cell], .noise = ++last_noise_};
+    rotted_.insert(cell / cells_per_range);
+  }
+  if (unreadable) where.unreadable = chance.below(cells / cells_per_range);
+}
+
+void world::check_found(const copies::wish& w) const {
+  for (const auto& f : w.found)
+    if (f.differing > rotted_.size() || (f.differing != 0 && !rotted_.contains(f.first)))
+      throw failure("no difference without rot", std::to_string(f.differing) + " ranges of host " +
+                                                     std::to_string(f.node.value()) + ", from " +
+                                                     std::to_string(f.first) + " on");
+}
+
+/// To its end, while nothing else goes wrong.
+void world::verify_to_end(bool repair) {
+  ask_to_verify(repair);
+  until(
+      [&] {
+        if (!repair && !is_whole()) throw failure(only_reads, situation());
+        return !state.latest().vm.has_verifying() && is_whole();
+      },
+      600 * second, "a comparison ends");
+}
+
+void world::check_comparisons() {
+  // What the last faults have begun comes to its end.
+  (void)state.commit([](view& v) { return v.vm.clear_verifying(), true; });
+  pass(20 * second);
+  until([this] { return is_whole(); }, 300 * second, "a guest does not wait for ever");
+  auto& writer = at(node_id{state.latest().vm.node()});
+  rot(*hosts[chance.below(hosts.size())], chance.one_in(2));
+  reads_slowly = chance.one_in(4);
+  verify_to_end(false);  // beside the guest
+
+  guest_writes = reads_slowly = false;
+  pass(lag + 3 * second);
+  for (const auto& h : hosts) h->unreadable.reset();
+  rot(*hosts[chance.below(hosts.size())], false);
+  verify_to_end(false);
+  const pb::Verified found = state.latest().vm.verified();
+  if (found.copies_size() + 1 != state.latest().vm.disks(0).copies_size())
+    throw failure(finds_all, "a copy was left out: " + situation());
+  for (const auto& c : found.copies()) {
+    const auto differ = ranges_that_differ(writer.file, at(node_id{c.node()}).file);
+    if (c.more() ? c.differing() < copies::differences_max || c.differing() > differ
+                 : c.differing() != differ)
+      throw failure(finds_all, std::to_string(c.differing()) + " of " + std::to_string(differ) +
+                                   " ranges of host " + std::to_string(c.node()));
+  }
+
+  guest_writes = true;
+  verify_to_end(true);
+  guest_writes = false;
+  pass(lag + 3 * second);
+  for (const auto* h : good_copies())
+    if (const auto left = ranges_that_differ(writer.file, h->file); left != 0)
+      throw failure("a repair makes copies equal", std::to_string(left) + " ranges of host " +
+                                                       std::to_string(h->id.value()) + " differ");
+}
+
+}  // namespace blixard::sim::disks
