@@ -8,7 +8,7 @@ blixard_library(actors
     "figures_reader.cpp read_turns.cpp repl.cpp series_reader.cpp snapshot_worker.cpp state_reader.cpp
      reserve_watch.cpp state_reader_events.cpp status.cpp trials.cpp"
     "audit.cpp door.cpp router.cpp router_audit.cpp router_door.cpp router_keys.cpp router_peers.cpp"
-    "vm.cpp vm_operations.cpp wal.cpp"
+    "kept_data.cpp vm.cpp vm_operations.cpp wal.cpp"
   LINK blixard_messages blixard_proto blixard_base blixard_raft blixard_consensus blixard_storage blixard_state
     blixard_routing blixard_cache blixard_client blixard_net blixard_network blixard_vm blixard_images blixard_repl
     blixard_shell blixard_metrics CAF::core spdlog::spdlog

@@ -46,6 +46,7 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_facts&
             .renew_ns = to_ns(limits::lease_renew_every)}),
       consoles_(to, facts, supervisor),
       resting_(facts, supervisor),
+      kept_(facts, supervisor),
       encodes_(facts.registry->counter<metric::raft_command_encodes>()),
       lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()),
       unwell_count_(facts.registry->gauge<metric::vm_unwell>()) {
@@ -135,9 +136,11 @@ void vm_manager::update(const vm_update& u) {
   if (u.nodes) own_.usual_is(u.usual_lease_s * ns_per_s);
   learn_addresses(u.nodes);
   resting_.update(u);
+  if (u.node) kept_.node_is(*u.node);  // first: what goes to the trash is never set aside
   for (const auto& one : u.list) {
     const vm_id id{one.id};
     supervisor_.copies_are(id, copies_of(one.vm.get()));
+    kept_.vm_is(id, one.assigned ? one.vm.get() : nullptr);
     if (one.assigned) {
       assigned_.insert(id);
       operations_.wanted(*one.vm, false, net::monotonic_ns());
@@ -155,6 +158,9 @@ void vm_manager::sync(const vm_sync& all) {
   copied_.clear();
   supervisor_.copies_are({});  // an update with them comes next
   resting_.clear();
+  kept_.forget_vms();
+  if (all.node) kept_.node_is(*all.node);
+  for (const auto& vm : all.list) kept_.vm_is(vm_id{vm->id()}, vm.get());
   learn_addresses(all.nodes);
   for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
   const auto found = supervisor_.held();
@@ -270,7 +276,14 @@ void vm_manager::report_files() {
   const auto same = [](const pb::KeptFiles& a, const pb::KeptFiles& b) {
     return a.SerializeAsString() == b.SerializeAsString();
   };
-  if (told.removed().empty() && std::ranges::equal(told.kept(), node_->kept(), same)) return;
+  kept_data::add_news(*files, *node_, told);
+  if (const auto room = kept_data::room_wanted(*files, *node_)) {
+    files_sent_ns_ = now;
+    say(*room);
+  }
+  if (told.removed().empty() && told.trash().empty() &&
+      std::ranges::equal(told.kept(), node_->kept(), same))
+    return;
   files_sent_ns_ = now;
   say(c);
 }

@@ -21,6 +21,7 @@
 #include <string>
 
 #include "actors/consoles.hpp"
+#include "actors/kept_data.hpp"
 #include "actors/links.hpp"
 #include "actors/resting_disks.hpp"
 #include "actors/vm_operations.hpp"
@@ -89,6 +90,7 @@ class vm_manager final : public vm_actor::base {
   bool looks_again_ = false;
 
   resting_disks resting_;
+  kept_data kept_;
   vm_operations operations_;
   std::map<vm_id, pb::Phase> phases_;  // as last reported
   std::vector<metrics::gauge> by_phase_;

@@ -167,6 +167,16 @@ groups:
           description: >-
             Clients ask for more than the cluster can write. They are told when to try again, and nothing is lost.
             Find out who asks so much; `blixard hotpaths` shows where the time goes.
+      - alert: BlixardCopiesDiffer
+        expr: >-
+          blixard_vm_copies_differing > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the copies of {{ $value }} VM(s) on {{ $labels.instance }} differ or cannot be read"
+          description: >-
+            A comparison of the copies of a disk has found it, and nothing was overwritten. `blixard event list` names
+            the VM, and `blixard disk show` says what to do.
       - alert: BlixardCertificateExpires
         expr: >-
           (blixard_net_tls_certificate_expires_timestamp_seconds > 0) - time() < 14 * 86400

@@ -67,6 +67,7 @@ double duration_unit_ms(std::string_view unit) {
   if (unit.empty() || unit == "s") return 1000;
   if (unit == "m" || unit == "min") return 60'000;
   if (unit == "h") return 3'600'000;
+  if (unit == "d") return 86'400'000;
   return 0;
 }
 
@@ -135,7 +136,7 @@ std::string format_size(std::uint64_t bytes) {
 
 tl::expected<std::uint64_t, error> parse_duration_ms(std::string_view text) {
   constexpr std::string_view hint =
-      "durations are seconds, or a number with ms, s, m, h: 250ms, 2s";
+      "durations are seconds, or a number with ms, s, m, h, d: 250ms, 2s";
   quantity q;
   if (!split_quantity(text, q)) return refuse(text, "a duration", hint);
   const double unit = duration_unit_ms(q.unit);

@@ -25,6 +25,8 @@ void duties::tick(const role& r, const registration::moment& at) {
   if (auto vms = places_.due(state, at.unix_ms, at.now_ns); !vms.empty()) to_.place(std::move(vms));
   for (auto& command : copies_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
+  for (auto& command : upkeep_.due(state, at.unix_ms, at.now_ns))
+    say(duty::places_copies, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
 }

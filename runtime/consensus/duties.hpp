@@ -17,6 +17,7 @@
 #include "runtime/consensus/place_requests.hpp"
 #include "runtime/consensus/registration.hpp"
 #include "runtime/consensus/replica.hpp"
+#include "runtime/consensus/upkeep_requests.hpp"
 
 namespace blixard::consensus {
 
@@ -62,6 +63,7 @@ class duties {
   place_requests places_;
   copy_requests copies_;
   disk_requests disks_;
+  upkeep_requests upkeep_;
   entry_pace pace_;
   std::uint64_t ticks_ = 0;
 };

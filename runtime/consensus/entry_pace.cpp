@@ -25,6 +25,8 @@ std::string key_of(int what, const Parts&... parts) {
 
 /// Each change of copies moves the generation on, but for what it says on the way.
 std::string name_of(const pb::CopiesChange& c) {
+  if (c.has_verified())
+    return key_of(static_cast<int>(c.what()), c.verified().id(), c.verified().copies_size());
   return key_of(static_cast<int>(c.what()), c.vm(), c.disk(), c.generation(), c.copy());
 }
 
@@ -46,6 +48,8 @@ entry_subject subject_of(const pb::Command& c) {
     return about(c.copy_place().vm(), c.copy_place().disk(), c.copy_place().generation());
   if (c.has_disk_attach()) return about(c.disk_attach().tenant(), c.disk_attach().name());
   if (c.has_disk_detach()) return about(c.disk_detach().tenant(), c.disk_detach().name());
+  if (c.has_verify_due()) return about(c.verify_due());
+  if (c.has_trash_expire()) return about(c.trash_expire().key());
   return about();  // the node itself, or the cluster
 }
 

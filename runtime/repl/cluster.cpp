@@ -31,7 +31,13 @@ constexpr std::array set_flags{
               .help = "how many members vote at most: odd, up to 9 [5]"},
     flag_spec{.name = "--failover-after",
               .value = "TIME",
-              .help = "when VMs of an unreachable host start elsewhere: 8s to 10m [8s]"}};
+              .help = "when VMs of an unreachable host start elsewhere: 8s to 10m [8s]"},
+    flag_spec{.name = "--keep-deleted",
+              .value = "TIME",
+              .help = "how long a deleted VM can be taken back; 0: not at all [1d]"},
+    flag_spec{.name = "--verify-every",
+              .value = "TIME",
+              .help = "how often the copies of disks are compared; 0: never [30d]"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
     flag_spec{.name = "--at", .value = "INDEX", .help = "wait until this index is applied"}};
@@ -58,23 +64,42 @@ tl::expected<std::uint32_t, error> failover_after(const invocation& i) {
   return static_cast<std::uint32_t>(seconds);
 }
 
+/// The periods that are given, in whole seconds.
+checked put_periods(const invocation& i, pb::ClusterSettings& to) {
+  using settings = pb::ClusterSettings;
+  for (const auto& [flag, put] :
+       {std::pair{"--keep-deleted", &settings::set_keep_deleted_seconds},
+        std::pair{"--verify-every", &settings::set_verify_every_seconds}}) {
+    const auto text = i.value(flag);
+    if (!text) continue;
+    const auto ms = parse_duration_ms(*text);
+    if (!ms) return at_flag(flag, ms.error());
+    (to.*put)(static_cast<std::uint32_t>((*ms + 999) / 1000));
+  }
+  return {};
+}
+
 result cluster_set(const invocation& i, const request_context& c) {
   const auto voters = number_flag(i, "--voters", {1, limits::voters_max}, 0);
   if (!voters) return tl::unexpected(voters.error());
   const auto failover = failover_after(i);
   if (!failover) return tl::unexpected(failover.error());
-  if (*voters == 0 && *failover == 0)
-    return refuse("no setting is given", "such as `cluster set --voters 5`");
   pb::Command command;
   auto& settings = *command.mutable_cluster_set();
   if (*voters != 0) settings.set_voters(static_cast<std::uint32_t>(*voters));
   if (*failover != 0) settings.set_failover_after_seconds(static_cast<std::uint32_t>(*failover));
+  if (auto ok = put_periods(i, settings); !ok) return tl::unexpected(ok.error());
+  if (settings.ByteSizeLong() == 0)
+    return refuse("no setting is given", "such as `cluster set --voters 5`");
   return propose(frame_kind::command, command, c);
 }
 
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
-  constexpr std::uint32_t failover_level = 2;
-  return plan.inv.has("--failover-after") ? make_from_level(plan, failover_level) : nullptr;
+  constexpr std::uint32_t their_level = 2;
+  const auto& i = plan.inv;
+  const bool is_new =
+      i.has("--failover-after") || i.has("--keep-deleted") || i.has("--verify-every");
+  return is_new ? make_from_level(plan, their_level) : nullptr;
 }
 
 result cluster_join(const invocation& i, const request_context& c) {

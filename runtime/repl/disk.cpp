@@ -4,6 +4,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/format.hpp"
+#include "runtime/repl/keep.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -217,6 +218,9 @@ const noun& disk_noun() {
                    command_spec{"disk", "show", disk_arg, show_flags,
                                 "show a disk, and where it is", "disk show data", action::request,
                                 disk_show},
+                   command_spec{"disk", "verify", disk_arg, verify_flags,
+                                "compare the copies of a running VM's disks", "disk verify db",
+                                action::request, disk_verify, make_verify},
                    command_spec{"disk", "list", no_args, disk_list_flags,
                                 "list disks, and files that nodes have set aside", "disk list",
                                 action::request, vm_list, make_disk_list},
@@ -225,11 +229,19 @@ const noun& disk_noun() {
                                 "disk delete data", action::request, disk_delete}},
       .views = {{pb::Answer::kDisksFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
-                   return disks_text(items_of(r.answer->disks()), inv, columns);
+                   const auto& disks = r.answer->disks();
+                   const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify";
+                   return disks_text(items_of(disks), inv, columns) +
+                          (in_full && disks.items_size() == 1
+                               ? verify_text(disks.items(0), inv.names())
+                               : "");
                  },
                  [](const command_result& r, const invocation*) {
                    const auto disks = items_of(r.answer->disks());
-                   return disks.rows.size() == 1 ? disk_row_json(disks.rows[0]) : disks_json(disks);
+                   if (disks.rows.size() != 1) return disks_json(disks);
+                   auto out = disk_row_json(disks.rows[0]);
+                   add_verify_json(r.answer->disks().items(0), out);
+                   return out;
                  }}}};
   return all;
 }

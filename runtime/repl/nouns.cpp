@@ -8,6 +8,7 @@ namespace blixard::repl {
 const noun& vm_noun();
 const noun& guest_noun();
 const noun& disk_noun();
+const noun& trash_noun();
 const noun& network_noun();
 const noun& rule_noun();
 const noun& node_noun();
@@ -25,10 +26,10 @@ const noun& tool_noun();
 
 const std::vector<const noun*>& nouns() {
   static const std::vector<const noun*> all{
-      &vm_noun(),     &guest_noun(),   &disk_noun(), &image_noun(), &snapshot_noun(),
-      &backup_noun(), &network_noun(), &rule_noun(), &node_noun(),  &cluster_noun(),
-      &event_noun(),  &task_noun(),    &kv_noun(),   &quota_noun(), &access_noun(),
-      &token_noun(),  &tool_noun()};
+      &vm_noun(),      &guest_noun(), &disk_noun(),    &image_noun(), &snapshot_noun(),
+      &backup_noun(),  &trash_noun(), &network_noun(), &rule_noun(),  &node_noun(),
+      &cluster_noun(), &event_noun(), &task_noun(),    &kv_noun(),    &quota_noun(),
+      &access_noun(),  &token_noun(), &tool_noun()};
   return all;
 }
 

@@ -145,7 +145,7 @@ class several final : public procedure {
                       "give their names, or one more --label");
   }
 
-  /// What is deleted is gone: a person is asked, unless it is one VM without a disk.
+  /// What is deleted is soon gone: a person is asked, unless it is one VM without a disk.
   task::step confirm(task_clock now) {
     const bool asks = asks_first(inv_, who_) && !names_.empty() && has_disk_;
     if (!asks) return begin_more({.what = kind::send}, now);
@@ -155,8 +155,8 @@ class several final : public procedure {
     const std::string disks = names_.size() == 1 ? "its disk?" : "their disks?";
     std::string stay;
     for (const auto& name : attached_) stay += (stay.empty() ? " Kept: disk " : ", ") + name;
-    out.question = "Delete " + some.text() + (inv_.has("--keep-disk") ? ", and keep " : ", with ") +
-                   disks + stay;
+    out.question = "Delete " + some.text() + (inv_.has("--now") ? " for good" : "") +
+                   (inv_.has("--keep-disk") ? ", and keep " : ", with ") + disks + stay;
     return out;
   }
 

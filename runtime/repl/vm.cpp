@@ -11,6 +11,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/figures.hpp"
 #include "runtime/repl/flags.hpp"
+#include "runtime/repl/keep.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -39,8 +40,12 @@ constexpr flag_spec force{.name = "--force",
                           .help = "switch it off at once, without asking the guest"};
 constexpr std::array stop_flags{force, by_label, tenant};
 constexpr std::array delete_flags{
-    force, flag_spec{.name = "--keep-disk", .help = "keep its disks, for another VM"}, by_label,
-    yes, tenant};
+    force,
+    flag_spec{.name = "--keep-disk", .help = "keep its disks, for another VM"},
+    flag_spec{.name = "--now", .help = "delete it for good, without the trash"},
+    by_label,
+    yes,
+    tenant};
 constexpr std::array start_flags{
     flag_spec{.name = "--accept-loss",
               .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
@@ -97,6 +102,7 @@ result act(const invocation& i, const request_context& c) {
   action.set_force(i.has("--force"));
   action.set_accept_loss(i.has("--accept-loss"));
   action.set_keep_disks(i.has("--keep-disk"));
+  action.set_now(i.has("--now"));  // as members of earlier releases do anyway
   return propose(frame_kind::command, command, c);
 }
 
@@ -288,6 +294,9 @@ const noun& vm_noun() {
                    command_spec{"vm", "delete", vms_arg, delete_flags,
                                 "delete VMs, with their own disks", "vm delete web",
                                 action::several, act<pb::VM_DELETE>},
+                   command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
+                                "take a deleted VM back from the trash, with its disks",
+                                "vm undelete db", action::request, vm_undelete},
                    command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
                                 action::request, vm_list, make_sorted_list},
                    command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
@@ -307,6 +316,7 @@ const noun& vm_noun() {
           vm_figures_view(),
           {pb::Answer::kVmFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
+             if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
              const auto& vm = r.answer->vm();
              return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
            },

@@ -11,6 +11,7 @@
 #include "runtime/repl/figures.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
+#include "runtime/repl/keep.hpp"
 #include "runtime/repl/next_start.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -386,7 +387,7 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
     out += " (" + printable(why) + ")";
   if (const auto waits = next_start_text(vm); !waits.empty()) out += "; at its next start " + waits;
   if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
-  out += to_come(vm, names) + "\n" + rejected_text(vm.rejected(), names);
+  out += to_come(vm, names) + way_back_text(vm) + "\n" + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   return out;
 }

@@ -30,6 +30,7 @@
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/verify.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -140,6 +141,8 @@ void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
     return refuse(answer, done.error().code, done.error().message);
   if (change.what() == pb::CopiesChange::REFIT)
     refit(*this, next);
+  else if (old->has_verifying() && !next.has_verifying())
+    note_verified(*this, next);
   else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
     leave_bad_copy(next, reason::COPY_OLDER);
   else if (auto told = told_of(change); told.code() != reason::NOTHING)

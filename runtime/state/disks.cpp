@@ -37,16 +37,6 @@ std::string nodes_text(const copies& all) {
   return out.empty() ? "no node" : out;
 }
 
-/// A disk that a VM has, as answers show it.
-pb::NamedDisk named(const pb::Vm& vm, int place) {
-  pb::NamedDisk out;
-  *out.mutable_disk() = vm.disks(place);
-  if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
-  out.set_key(disk_key(vm.spec().tenant(), out.disk().name()));
-  out.set_vm(vm.spec().name());
-  return out;
-}
-
 class disk_commands : at_work {
  public:
   explicit disk_commands(const at_work& w) : at_work(w) {}
@@ -288,7 +278,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     wants_others(next);
     note(next, now(), make_reason(reason::IS_TO_GIVE_DISK, {}, {request.name()}));
   }
-  show(named(next, place), answer);
+  show(as_named(next, place), answer);
   vms_and_nodes.put_vm(std::move(next));
 }
 
@@ -307,7 +297,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   if (!have_room(old.copies(), more, answer) ||
       !all_admit(*this, {tenant, 0, {0, 0, more}}, answer))
     return;
-  pb::NamedDisk shown = found != nullptr ? *found : named(*vm, place);
+  pb::NamedDisk shown = found != nullptr ? *found : as_named(*vm, place);
   shown.mutable_disk()->set_bytes(request.bytes());
   show(shown, answer);
   if (!vm) return vms_and_nodes.put_disk(std::move(shown));
@@ -357,7 +347,7 @@ void show_one(const machine::tables& t, const pb::DiskRef& q, const rights& aske
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
   if (!vm) return refuse_unknown(tenant, q.name(), out);
-  *out.mutable_disks()->add_items() = named(*vm, place_of(*vm, q.name()));
+  *out.mutable_disks()->add_items() = as_named(*vm, place_of(*vm, q.name()));
 }
 
 }  // namespace
@@ -365,6 +355,19 @@ void show_one(const machine::tables& t, const pb::DiskRef& q, const rights& aske
 std::string disk_key(std::string_view tenant, std::string_view name) {
   std::string out{tenant};
   return (out += '/') += name;
+}
+
+pb::NamedDisk as_named(const pb::Vm& vm, int place) {
+  pb::NamedDisk out;
+  *out.mutable_disk() = vm.disks(place);
+  if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
+  out.set_key(disk_key(vm.spec().tenant(), out.disk().name()));
+  out.set_vm(vm.spec().name());
+  if (vm.has_verifying()) *out.mutable_verifying() = vm.verifying();
+  const auto& compared = vm.verified().disks();
+  if (std::ranges::find(compared, out.disk().id()) != compared.end())
+    *out.mutable_verified() = vm.verified();
+  return out;
 }
 
 bool has_real_disks(const pb::Vm& vm, pb::Answer& answer) {

@@ -20,6 +20,9 @@ namespace blixard::state {
 /// Disks that a VM may have: as many as a connection to their copies carries.
 inline constexpr int vm_disks_max = 16;
 
+/// A disk that a VM has, as answers show it.
+[[nodiscard]] pb::NamedDisk as_named(const pb::Vm& vm, int place);
+
 /// What a process writes is in its folder, and no disk; otherwise the answer says so.
 [[nodiscard]] bool has_real_disks(const pb::Vm& vm, pb::Answer& answer);
 

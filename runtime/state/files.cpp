@@ -13,6 +13,7 @@
 #include "runtime/state/needs.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/trash.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -49,19 +50,21 @@ void ask_for_removals(fleet& all, const removal_lists& lists) {
   }
 }
 
-void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms,
-               removal_lists& removals) {
+void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals) {
+  auto& all = w.vms_and_nodes;
   all.remove_vm(vm_id{vm.id()});
   if (all.inventory().level == 0) return;
-  keep_disks(all, vm, now_ms);
+  keep_disks(all, vm, w.time_ms);
   release_waiting(all, vm);
+  supersede(w, vm);
+  if (vm.has_trashing()) return put_into_trash(w, vm, clean, removals);
   add_removals(vm, clean, removals);
 }
 
-void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms) {
+void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean) {
   removal_lists removals;
-  delete_vm(all, vm, clean, now_ms, removals);
-  ask_for_removals(all, removals);
+  delete_vm(w, vm, clean, removals);
+  ask_for_removals(w.vms_and_nodes, removals);
 }
 
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node) {
@@ -145,6 +148,7 @@ void file_commands::node_files(const pb::NodeFiles& files, pb::Answer& answer) {
   removals.erase(std::remove_if(removals.begin(), removals.end(),
                                 [&](const std::string& r) { return removed.contains(r); }),
                  removals.end());
+  note_trash(files, now);
   vms_and_nodes.put_node(std::move(now));
   answer.mutable_done();
 }
@@ -225,6 +229,13 @@ void file_commands::disk_remove(const pb::DiskRemove& request, pb::Answer& answe
   if (const auto* disk = vms_and_nodes.loose_disk_of(request.id()))
     return refuse(answer, errc::invalid_state, id + " is disk " + quote(disk->disk().name()),
                   "`disk delete " + disk->disk().name() + "` deletes it everywhere");
+  if (const auto* deleted = deleted_with_files(tables, request.id())) {
+    const auto& name = deleted->vm().spec().name();
+    return refuse(answer, errc::invalid_state,
+                  id + " belongs to VM " + quote(name) + " in the trash",
+                  "`trash delete " + name + " --id " + std::to_string(deleted->vm().id()) +
+                      "` deletes it everywhere");
+  }
   if (user && level() >= left_folders_level)
     return refuse(answer, errc::invalid_state,
                   id + " is in use: VM " + quote(user->spec().name()) + " has it",

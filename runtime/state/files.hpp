@@ -27,12 +27,12 @@ void ask_for_removals(fleet& all, const removal_lists& lists);
 /// The VM comes back to files that somebody gave up and the node has not deleted yet: they are its
 /// own again. (Of one of the first release the node alone knows the ids, and what it is called.)
 void withdraw_removals(fleet& all, const pb::Vm& vm, node_id node);
-/// The VM leaves the list, and its files all nodes. `clean`: that one has deleted them already.
-void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms);
+/// The VM leaves the list. Its files wait in the trash (trash.hpp), or leave all nodes. `clean`:
+/// that one has deleted what was to go.
+void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean);
 /// The same for one of many: the caller asks for all removals at once, which rewrites each node
 /// once.
-void delete_vm(fleet& all, const pb::Vm& vm, node_id clean, std::int64_t now_ms,
-               removal_lists& removals);
+void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals);
 /// Disks that a VM does without from now on: their nodes, which are away, show them all the same.
 void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after);
 

@@ -13,6 +13,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/tables.hpp"
+#include "runtime/state/verify.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -479,8 +480,8 @@ hash128 fleet::sum_from_scratch() const {
 }
 
 std::vector<const noun*> fleet::nouns() {
-  return {&vm_noun(),   &set_noun(),  &report_noun(), &node_noun(),
-          &file_noun(), &disk_noun(), &copy_noun(),   &cluster_noun()};
+  return {&vm_noun(),   &set_noun(),  &report_noun(),  &node_noun(),  &file_noun(),
+          &disk_noun(), &copy_noun(), &cluster_noun(), &verify_noun()};
 }
 
 }  // namespace blixard::state

@@ -25,6 +25,7 @@
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
+#include "runtime/state/trash.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -42,6 +43,7 @@ class founder : at_work {
     if (level() < limits::level) vms_and_nodes.set_level(limits::level);
     for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
     doubt_loose_disks();
+    hold_trash();
     if (!how_.keeps_directory) forget_hosts(*this);
     for (const node_id id : all_nodes()) {
       name_removals(id);
@@ -73,6 +75,8 @@ class founder : at_work {
     vm.clear_left_behind();
     if (!vm.joining().empty()) note(vm, now(), reason::GETS_NO_DISK);
     vm.clear_joining();
+    vm.clear_verifying();  // which copy is to count may be another question by now
+    if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
     compare_copies(vm);
     // Where the log goes on whole, an end that the node saw and could not tell still counts.
     const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;
@@ -105,6 +109,23 @@ class founder : at_work {
       disk.set_doubted(disk.disk().copies_size() > 1);
       disk.set_generation(first_number(disk.generation(), how_.unix_ms));
       vms_and_nodes.put_disk(std::move(disk));
+    }
+  }
+
+  /// The former cluster may have taken a VM back, and used it since: none goes by itself.
+  void hold_trash() {
+    auto& trash = std::get<trash_table>(tables.all);
+    std::vector<pb::DeletedVm> all;
+    trash.items().for_each([&](const trash_table::item& i) { all.push_back(*i.message); });
+    for (auto& deleted : all) {
+      *deleted.mutable_vm() = known_by_itself(deleted.vm());
+      trash.put(std::move(deleted));
+    }
+    for (const node_id id : all_nodes()) {
+      pb::Node node = *vms_and_nodes.node(id);
+      if (node.trash().empty()) continue;
+      list_trash(tables, node);
+      vms_and_nodes.put_node(std::move(node));
     }
   }
 

@@ -8,6 +8,7 @@
 #include "runtime/state/networks.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/trash.hpp"
 
 namespace blixard::state {
 
@@ -54,6 +55,7 @@ void leave_out_secrets(pb::Vm& vm) {
 }
 
 void leave_out_files(const rights& asker, pb::Node& node) {
+  node.clear_trash();  // `trash list` has it
   if (asker.sees(everywhere)) return;
   auto& kept = *node.mutable_kept();
   const auto is_hidden = [&](const pb::KeptFiles& files) {
@@ -92,6 +94,8 @@ typed_command of_a_tenant(const pb::Command& c) {
   if (c.has_disk_detach()) return {"`disk detach`", c.disk_detach().tenant()};
   if (c.has_disk_set()) return {"`disk set`", c.disk_set().tenant()};
   if (c.has_disk_delete()) return {"`disk delete`", c.disk_delete().tenant()};
+  if (c.has_disk_verify()) return {"`disk verify`", c.disk_verify().tenant()};
+  if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
   if (c.has_snapshot_restore()) return {"`snapshot restore`", c.snapshot_restore().tenant()};
   if (c.has_rule_create()) return {"`rule create`", c.rule_create().to_tenant()};
   return {"this command", everywhere};
@@ -191,6 +195,18 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
     j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
   if (spec.nics().empty()) on_network(t, {}, tenant, j);
   for (const auto& nic : spec.nics()) on_network(t, nic.network(), tenant, j);
+}
+
+void vm_undelete(const tables& t, const pb::Command& c, judge& j) {
+  const auto tenant = tenant_or_default(c.vm_undelete().which().tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "`vm undelete`");
+  pb::Answer none;
+  const auto* deleted = find_deleted(t, c.vm_undelete().which(), none);
+  if (deleted == nullptr || deleted->vm().trashing().by() == name_of(j.who())) return;
+  const auto& spec = deleted->vm().spec();
+  of_the_host(spec, j);
+  of_everybody(spec, j);
+  for (const auto& nic : deleted->vm().nics()) on_network(t, nic.network(), tenant, j);
 }
 
 void vm_set(const tables& t, const pb::Command& c, judge& j) {

@@ -24,6 +24,7 @@
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/trash.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -179,6 +180,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
       replace_disk(old.get(), now.disk(), now);
     }
   }
+  if (level() >= trash_level) list_trash(tables, now);
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
   if (same_disk && level() >= give_back_level) give_back_vms(id);
@@ -291,7 +293,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
                        vm->desired() == pb::DESIRED_STOPPED && has_disk(vm->spec());
     if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
-      delete_vm(vms_and_nodes, *vm, {}, time_ms, removals);
+      delete_vm(*this, *vm, {}, removals);
     } else if (vm->desired() == pb::DESIRED_DELETED) {
       if (level() != 0) add_removals(*vm, {}, removals);
       vms_and_nodes.remove_vm(id);

@@ -1,4 +1,6 @@
 // What an administrator has set for the whole cluster.
+#include "runtime/state/settings.hpp"
+
 #include <vector>
 
 #include "messages/failover.hpp"
@@ -67,6 +69,11 @@ void set(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer
 }
 
 }  // namespace
+
+const pb::ClusterSettings& settings_of(const machine::tables& t) {
+  const auto* all = std::get<settings_table>(t.all).find(the_cluster);
+  return all == nullptr ? pb::ClusterSettings::default_instance() : *all;
+}
 
 std::uint32_t usual_lease_seconds(const machine::tables& t) {
   const auto* all = std::get<settings_table>(t.all).find(the_cluster);

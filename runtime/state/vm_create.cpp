@@ -15,6 +15,7 @@
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/trash.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/words/reasons.hpp"
 
@@ -108,7 +109,8 @@ void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
 bool returning_vm::is_same_machine(std::string_view tenant) const {
   const auto& id = had_.uuid();
   if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
-      vms_and_nodes.owner_of(id) || vms_and_nodes.loose_disk_of(id) != nullptr)
+      vms_and_nodes.owner_of(id) || vms_and_nodes.loose_disk_of(id) != nullptr ||
+      deleted_with_files(tables, id) != nullptr)
     return false;
   bool is_anothers = false;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
@@ -192,6 +194,17 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   } else if (spec.has_first_boot()) {  // a new machine to its guest, which would do it all again
     spec.mutable_first_boot()->clear_user_data();
   }
+  return true;
+}
+
+bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+  pb::Restored had;
+  had.mutable_nics()->Swap(vm.mutable_nics());
+  had.add_insists(pb::VmSpec::kPortsFieldNumber);  // its node has them free, or cannot take it
+  const returning_vm former{w, had};
+  former.leave_to_others(*vm.mutable_spec());
+  if (!give_addresses(w, vm, answer)) return false;
+  former.take_hardware_addresses(vm);
   return true;
 }
 

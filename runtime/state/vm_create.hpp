@@ -18,6 +18,10 @@ namespace blixard::state {
 [[nodiscard]] bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming,
                            pb::Vm& vm, pb::Answer& answer);
 
+/// A VM of the trash gets the addresses and published ports that it had, where no other VM has them
+/// now. False: the answer says why it can have none.
+[[nodiscard]] bool take_back_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer);
+
 /// pb::VmCheck
 void check_vm(const at_work& w, const pb::VmCheck& request, pb::Answer& answer);
 

@@ -251,7 +251,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     return label + "no phase or backend that a node can report";
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
   if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
-    delete_vm(vms_and_nodes, *vm, from, time_ms);
+    delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     vms_and_nodes.put_vm(moved(*vm));
   } else if (level() != 0 && one.finished() && is_wanted(*vm)) {

@@ -25,6 +25,7 @@
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/trash.hpp"
 #include "runtime/state/vm_create.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/state/vm_set.hpp"
@@ -358,8 +359,8 @@ void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
 }
 
 void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer) {
-  const bool force = how.force();
-  const bool harder = force && !vm->force_stop();
+  const bool force = how.force() || (is_deleting(*vm) && vm->force_stop());
+  const bool harder = force != vm->force_stop() || (how.now() && vm->has_trashing());
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
     return cannot(*vm, "is being deleted with its disks", answer);
   if (how.keep_disks() && !vm->disks().empty() && !has_real_disks(*vm, answer)) return;
@@ -376,13 +377,15 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (attached_stay)
     for (auto& disk : *next.mutable_disks())
       disk.set_leaving(!disk.name().empty() && !is_still_an_image(disk));
+  if (how.now()) next.clear_trashing();
+  if (!is_deleting(*vm)) decide_trashing(*this, how, next);
   enter(next, now(), pb::PHASE_DELETING);
   clear_verdict(next);
   if (level() != 0) clear_why(next);
   const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_there(node_id{vm->node()});
   if (waits) return store(std::move(next), answer);
   show(next, answer);  // no node runs it
-  delete_vm(vms_and_nodes, next, {}, time_ms);
+  delete_vm(*this, next, {});
 }
 
 /// The reason so far, unless its node is back and cannot take it.

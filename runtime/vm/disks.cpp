@@ -35,6 +35,7 @@ constexpr const char* data_name = "data";
 constexpr const char* old_disk_name = "disk.raw";
 constexpr const char* set_aside_name = "/set-aside";
 constexpr auto look_every = 500ms;  // at most: many VMs may leave at once
+constexpr auto trash_every = 2s;
 
 std::uint64_t held_bytes(const struct stat& file) {
   constexpr std::uint64_t block_bytes = 512;  // the unit of st_blocks, whatever the file system
@@ -145,7 +146,7 @@ tl::expected<void, error> write_record(const std::string& directory, const vm_fi
 }
 
 bool same(const kept_files& a, const kept_files& b) {
-  return a.removed == b.removed &&
+  return a.removed == b.removed && a.trash == b.trash && a.needs_room == b.needs_room &&
          std::ranges::equal(a.list, b.list, {}, &pb::KeptFiles::SerializeAsString,
                             &pb::KeptFiles::SerializeAsString);
 }
@@ -203,7 +204,9 @@ vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
   if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
   for (const auto& id : vm.given_up_files())
     if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
-  files.keeps_disks = vm.keep_disks();
+  files.goes_to_trash = vm.has_trashing();
+  files.keeps_disks = vm.keep_disks() || files.goes_to_trash;
+  files.keeps_folder = vm.trashing().folder();
   return files;
 }
 
@@ -287,13 +290,6 @@ void vm_store::copies_are(vm_id id, std::set<std::string> disks) {
       copies_[id] = std::move(disks);
   }
   wake();
-}
-
-std::set<std::string> vm_store::copies() const {
-  const std::scoped_lock lock{mutex_};
-  std::set<std::string> ids;
-  for (const auto& [id, disks] : copies_) ids.insert(disks.begin(), disks.end());
-  return ids;
 }
 
 void vm_store::wake() {
@@ -503,7 +499,8 @@ tl::expected<void, error> vm_store::sync_disk(const std::string& directory) cons
 tl::expected<void, error> vm_store::remove(const vm_files& files) {
   const std::scoped_lock names{names_};
   std::vector<std::string> paths;
-  if (const auto directory = directory_of(files.vm); !is_foreign(directory, files))
+  if (const auto directory = directory_of(files.vm);
+      !files.keeps_folder && !is_foreign(directory, files))
     paths.push_back(directory);
   const auto stays = [&](const std::string& disk) {
     return files.keeps_disks || std::ranges::any_of(files.attached, [&](const attached_disk& a) {
@@ -520,7 +517,12 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
   }
   {
     const std::scoped_lock lock{mutex_};
-    deleted_.insert(files.given_up.begin(), files.given_up.end());
+    if (files.goes_to_trash) {  // not set aside until the cluster lists them there
+      copies_[files.vm] = {files.disks.begin(), files.disks.end()};
+      copies_[files.vm].insert(files.uuid);
+    } else {
+      deleted_.insert(files.given_up.begin(), files.given_up.end());
+    }
   }
   wake();
   return moved ? sync_path(data_dir_ + "/trash") : tl::expected<void, error>{};
@@ -569,7 +571,14 @@ void vm_store::work() {
   background quiet;
   std::unique_lock lock{mutex_};
   while (!stopping_) {
-    woken_.wait(lock, [this] { return changed_ || stopping_; });
+    const auto has_news = [this] { return changed_ || stopping_; };
+    if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_news)) {
+      lock.unlock();
+      look_at_trash_again();
+      lock.lock();
+      continue;
+    }
+    woken_.wait(lock, has_news);
     changed_ = false;
     lock.unlock();
     carry_out_removals();
@@ -662,6 +671,7 @@ void vm_store::list() {
   if (now->list.size() > limits::kept_files_max) now->list.resize(limits::kept_files_max);
   for (const auto& id : asked)
     if (!present.contains(uuid_text(files_of_removal(id)))) now->removed.push_back(id);
+  look_at_trash(*now);
   publish(std::move(now), std::move(set_aside));
 }
 

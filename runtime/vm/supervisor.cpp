@@ -427,6 +427,9 @@ void supervisor::copies_are(disk_copies all) { impl_->store().copies_are(std::mo
 void supervisor::copies_are(vm_id id, std::set<std::string> disks) {
   impl_->store().copies_are(id, std::move(disks));
 }
+void supervisor::trash_is(std::vector<trashed_files> all) {
+  impl_->store().trash_is(std::move(all));
+}
 std::shared_ptr<const kept_files> supervisor::kept() const { return impl_->store().kept(); }
 void supervisor::remove_kept(std::vector<std::string> ids) {
   // Behind what is known of the VMs by now, so that nothing of theirs goes.

@@ -6,6 +6,7 @@
 #include "runtime/words/events.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/health.hpp"
+#include "runtime/words/keeping.hpp"
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
 
@@ -462,6 +463,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);
   if (out.empty()) out = of_node(v, why);
+  if (out.empty()) out = of_keeping(v, why);
   if (out.empty()) out = of_task(v, why, cause);
   if (out.empty()) out = of_health(why, cause);
   if (out.empty() && why.code() != reason::SAID) out = unknown_text(v, why, cause);

@@ -75,7 +75,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task
-      placed_by_id room_given_twice
+      placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files
       ${founding_bugs} ${rights_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})

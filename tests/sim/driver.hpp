@@ -190,6 +190,7 @@ class driver final : private consensus::surroundings,
   void remove_file(const std::string& disk);
   void look_after_vms();
   void carry_out_removals();
+  [[nodiscard]] bool use_trash(const std::string& name, pb::Command& c);
   void own_vms();
   [[nodiscard]] bool is_disk_there(const pb::Vm& vm) const;
 

@@ -67,8 +67,10 @@ void driver::look_after_vms() {
     one.set_phase(pb::PHASE_RUNNING);
     if (vm->desired() == pb::DESIRED_DELETED) {
       where_.end_vm(vm->id());
-      remove_file(disk.id());
+      if (!vm->has_trashing()) remove_file(disk.id());
       one.set_gone(true);
+    } else if (vm->desired() == pb::DESIRED_STOPPED) {
+      continue;
     } else if (!runs && has_lease && !disk.format().empty() && !where_.files.contains(disk.id())) {
       one.set_phase(pb::PHASE_FAILED);
       one.set_gave_up(true);
@@ -83,7 +85,6 @@ void driver::look_after_vms() {
 
 void driver::carry_out_removals() {
   const auto self = machine().node(where_.id);
-  if (self->removals().empty()) return;
   pb::Command c;
   auto& files = *c.mutable_node_files();
   files.set_node(where_.id.value());
@@ -92,11 +93,39 @@ void driver::carry_out_removals() {
     remove_file(std::string{files_of_removal(removal)});
     files.add_removed(removal);
   }
-  tell(c);
+  for (const auto& known : self->trash()) {
+    const bool whole = known.needed().empty() || where_.files.contains(known.disks(0));
+    const auto seen = whole ? pb::TrashedFiles::THERE : pb::TrashedFiles::MISSING;
+    if (seen == known.seen()) continue;
+    files.add_trash()->set_key(known.key());
+    files.mutable_trash()->rbegin()->set_seen(seen);
+  }
+  if (!files.removed().empty() || !files.trash().empty()) tell(c);
 }
 
-/// The owner of two VMs with disks creates them, deletes one now and then, and does without a disk
-/// that is away for long.
+/// About a VM in the trash: its owner takes it back or gives it up, or a node wants its room.
+/// False: there is none of that name.
+bool driver::use_trash(const std::string& name, pb::Command& c) {
+  auto& chance = world_.chance();
+  const auto all = machine().trash_after({}, 100);
+  const auto found = std::find_if(all.rbegin(), all.rend(), [&](const auto& deleted) {
+    return deleted->vm().spec().name() == name;
+  });
+  if (found == all.rend()) return false;
+  pb::Command room;  // by another way, so that it may come before or behind
+  room.mutable_trash_expire()->set_key((*found)->key());
+  room.mutable_trash_expire()->set_room(where_.id.value());
+  if (chance.one_in(4)) tell(room);
+  const bool gives_up = chance.one_in(6);
+  auto& which = gives_up ? *c.mutable_trash_delete() : *c.mutable_vm_undelete()->mutable_which();
+  which.set_name(name);
+  which.set_vm((*found)->vm().id());
+  if (!gives_up) c.mutable_vm_undelete()->set_force(chance.one_in(3));
+  return true;
+}
+
+/// The owner of two VMs with disks creates them, deletes one now and then, takes it back, and does
+/// without a disk that is away for long.
 void driver::own_vms() {
   if (!is_leader() || ticks_ % 20 != 0 || machine().applied_index() < core().commit() ||
       machine().inventory()->level == 0)
@@ -106,7 +135,9 @@ void driver::own_vms() {
     const std::string name = "db" + std::to_string(i);
     const auto vm = machine().vm("default", name);
     pb::Command c;
-    if (!vm) {
+    if (!vm && !chance.one_in(3) && use_trash(name, c)) {
+      // It has said what is to be done.
+    } else if (!vm) {
       auto& spec = *c.mutable_vm_create()->mutable_spec();
       spec.set_name(name);
       spec.set_disk_bytes(1ULL << 20);
@@ -114,9 +145,13 @@ void driver::own_vms() {
       spec.mutable_process()->add_argv("/bin/true");
       c.mutable_vm_create()->set_uuid(drawn_id(chance));
       c.mutable_vm_create()->set_disk_id(drawn_id(chance));
+    } else if (vm->desired() == pb::DESIRED_STOPPED) {  // so it comes back from the trash
+      world_.data().is_back(vm->id(), vm->generation());
+      act(*vm, pb::VM_START, c);
     } else if (chance.one_in(40)) {
-      world_.data().deletes(vm->id());
+      world_.data().deletes(vm->id(), vm->generation());
       act(*vm, pb::VM_DELETE, c);
+      c.mutable_vm_action()->set_now(chance.one_in(4));
     } else if (vm->phase() == pb::PHASE_PENDING && chance.one_in(8) && !is_disk_there(*vm)) {
       world_.data().gives_up_disk(vm->id());
       act(*vm, pb::VM_START, c);

@@ -404,7 +404,10 @@ void world::end_long_leases_unknown_to(const state::machine& left) {
 }
 
 void world::go_on_with_vms(const state::machine& now) {
-  for (const auto& vm : now.vms_after({}, SIZE_MAX)) {
+  auto all = now.vms_after({}, SIZE_MAX);
+  for (const auto& deleted : now.trash_after({}, SIZE_MAX))
+    all.emplace_back(deleted, &deleted->vm());
+  for (const auto& vm : all) {
     if (vm->disks().empty()) continue;
     const auto& disk = vm->disks(0);
     if (disk.format().empty()) {

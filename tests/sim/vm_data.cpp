@@ -9,6 +9,8 @@ namespace blixard::sim {
 namespace {
 
 constexpr const char* check = "a VM keeps its disk";
+/// Of a cluster that goes on from an older state: the former one may have deleted it later.
+constexpr std::uint64_t any_generation = UINT64_MAX;
 
 std::string label(std::uint64_t vm) { return "VM " + std::to_string(vm); }
 
@@ -40,11 +42,12 @@ void vm_data::goes_on(std::uint64_t vm, std::string_view disk, const files* ther
   const auto lost = known.disk == disk ? std::max<std::uint64_t>(known.written, 1) : 1;
   known = {.disk = std::string{disk},
            .written = there != nullptr ? there->find(disk)->second : lost,
-           .may_go = known.may_go};
+           .may_go = known.may_go,
+           .deleted_at = any_generation};
 }
 
 void vm_data::goes_on_unused(std::uint64_t vm) {
-  vms_[vm] = {.may_go = vms_[vm].may_go, .is_known = false};
+  vms_[vm] = {.may_go = vms_[vm].may_go, .is_known = false, .deleted_at = any_generation};
 }
 
 void vm_data::writes(std::uint64_t vm, files& here) {
@@ -64,9 +67,24 @@ void vm_data::misses(std::uint64_t vm, std::string_view disk, const files& elsew
   throw failure(check, label(vm) + " is sent to a node that does not have its disk");
 }
 
-void vm_data::removes(std::string_view disk) const {
+void vm_data::deletes(std::uint64_t vm, std::uint64_t generation) {
+  vms_[vm].may_go = true;
+  vms_[vm].deleted_at = std::max(vms_[vm].deleted_at, generation);
+}
+
+void vm_data::is_back(std::uint64_t vm, std::uint64_t generation) {
+  auto& known = vms_[vm];
+  if (generation <= known.deleted_at) return;  // as a leader sees it that is none any more
+  if (known.was_removed) throw failure(check, label(vm) + " is taken back without its disk");
+  known.may_go = false;
+}
+
+void vm_data::removes(std::string_view disk) {
   const auto owner = owners_.find(disk);
-  if (owner == owners_.end() || vms_.at(owner->second).may_go) return;
+  if (owner == owners_.end()) return;
+  auto& known = vms_.at(owner->second);
+  known.was_removed = true;
+  if (known.may_go) return;
   throw failure(check,
                 "the disk of " + label(owner->second) + " is removed, and nobody deleted it");
 }

@@ -44,7 +44,7 @@ class Disks(Case):
         code, refused = cluster.ctl("vm", "start", "db")
         self.assertEqual((code, refused["error"]["code"]), (8, "unplaceable"))
         self.assertIn("bring node 3 back", refused["error"]["hint"])
-        cluster.ok("vm", "delete", "deleted")
+        cluster.ok("vm", "delete", "deleted", "--now")
         names = [vm["name"] for vm in cluster.ok("vm", "list")["vms"]]
         self.assertEqual(sorted(names), ["db", "given-up"])
 

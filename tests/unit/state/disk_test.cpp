@@ -132,7 +132,7 @@ TEST_F(named_disks, a_disk_that_was_attached_outlives_its_vm) {
     const auto own = f.vm("db").disks(0).id();
     const auto attached = f.vm("db").disks(1).id();
     const auto node = f.vm("db").node();
-    ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
+    ASSERT_EQ(code_of(f.delete_now("db")), errc::ok);
     if (node_dies) {
       f.node_down(node, node * 100);
     } else {
@@ -190,7 +190,7 @@ TEST_F(named_disks, otherwise_its_own_disk_goes) {
   ASSERT_EQ(code_of(create_disk("data")), errc::ok);
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   run_well("db");
-  ASSERT_EQ(code_of(act("db", pb::VM_DELETE)), errc::ok);
+  ASSERT_EQ(code_of(f.delete_now("db")), errc::ok);
   const auto late = act("db", pb::VM_DELETE, true);
   EXPECT_EQ(code_of(late), errc::invalid_state);
   EXPECT_THAT(late.message(), HasSubstr("being deleted with its disks"));

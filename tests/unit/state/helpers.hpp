@@ -171,6 +171,14 @@ class fixture {
     c.mutable_vm_action()->set_force(force);
     return run(c);
   }
+  /// Without the trash.
+  pb::Answer delete_now(std::string name) {
+    pb::Command c;
+    c.mutable_vm_action()->set_name(std::move(name));
+    c.mutable_vm_action()->set_action(pb::VM_DELETE);
+    c.mutable_vm_action()->set_now(true);
+    return run(c);
+  }
   pb::Answer place(std::uint64_t vm, std::uint64_t generation, std::uint64_t node) {
     pb::Command c;
     c.mutable_vm_place()->set_vm(vm);

@@ -106,9 +106,16 @@ class random_log {
   }
 
   void disk_command(pb::Command& c) {
-    const auto what = below(8);
+    const auto what = below(11);
     const auto disk = name("vm", 25);  // a VM's own disk goes by its name
-    if (what < 2) {
+    if (what == 8) {
+      c.mutable_vm_undelete()->mutable_which()->set_name(disk);
+      c.mutable_vm_undelete()->set_force(below(2) == 0);
+    } else if (what == 9) {
+      c.mutable_trash_delete()->set_name(disk);
+    } else if (what == 10) {
+      c.mutable_disk_verify()->set_name(disk);
+    } else if (what < 2) {
       c.mutable_disk_create()->set_name(name("disk", 5));
       c.mutable_disk_create()->set_bytes(below(4) * GiB);
     } else if (what < 5) {

@@ -173,6 +173,9 @@ std::vector<judged> level_2() {
       {"disk_detach { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_set { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_delete { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_verify { tenant: 'shop' name: 'x' }", in_shop},
+      {"vm_undelete { which { tenant: 'shop' name: 'x' } }", in_shop},
+      {"trash_delete { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_remove { id: 'x' }", operators_of_all},
       {"snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'debian' }", in_shop},
       {"image_add { image { name: 'x' tenant: 'shop' } }", in_shop},
@@ -241,6 +244,19 @@ TEST_F(locked, a_refusal_says_what_is_lacking_and_who_can_give_it_and_changes_no
   EXPECT_EQ(b.message(),
             "operator-shop has no role in '*' (all tenants), and --kernel takes an admin there");
   EXPECT_EQ(b.hint(), "an admin of '*' can: access grant operator-shop admin --tenant '*'");
+}
+
+TEST_F(locked, the_trash_shows_and_gives_back_no_more_than_one_could_see_and_create) {
+  done("vm_create { spec { name: 'own' tenant: 'shop' desired: DESIRED_STOPPED priority: 900 } }");
+  const std::string deletes = "vm_action { tenant: 'shop' name: 'own' action: VM_DELETE }";
+  const std::string back = "vm_undelete { which { tenant: 'shop' name: 'own' } }";
+  EXPECT_EQ(code_of(does("operator-shop", deletes)), errc::ok);
+  EXPECT_EQ(does("operator-shop", back).message(), "") << "one's own mistake";
+  EXPECT_EQ(code_of(does("admin-all", deletes)), errc::ok);
+  EXPECT_THAT(does("operator-shop", back).message(), HasSubstr("--priority above 500"));
+  grant("alice", "ADMIN", "crm");
+  EXPECT_EQ(asks("viewer-shop", "trash_list {}").trash().items_size(), 1);
+  EXPECT_EQ(asks("alice", "trash_list {}").trash().items_size(), 0);
 }
 
 TEST_F(unlocked, without_rows_everybody_is_admin_and_the_first_grant_shuts_nobody_out) {

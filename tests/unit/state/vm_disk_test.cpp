@@ -351,7 +351,7 @@ TEST_F(old_disks, move_as_they_did_and_bind_once_the_level_is_raised) {
   EXPECT_THAT(homes_of(f.vm("stays"), 1), ElementsAre(1));
   EXPECT_EQ(f.vm("stays").disks(0).format(), "") << "it never came up";
   EXPECT_EQ(code_of(place("stays", 2)), errc::unplaceable);
-  f.act("stays", pb::VM_DELETE);
+  f.delete_now("stays");
   const auto asked = removals(1);
   ASSERT_EQ(asked.size(), 2U);
   const auto made = [&](made_for what) {
@@ -389,7 +389,7 @@ TEST_F(old_disks, cannot_be_removed_while_a_vm_has_them) {
 
 TEST_F(disks, a_vm_whose_node_is_away_is_deleted_at_once_and_its_files_when_it_is_back) {
   lose_db();
-  EXPECT_EQ(f.act("db", pb::VM_DELETE).vm().reason(), "") << "what kept it waiting is over";
+  EXPECT_EQ(f.delete_now("db").vm().reason(), "") << "what kept it waiting is over";
   EXPECT_EQ(f.sm.size().vms, 0U);
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
   EXPECT_EQ(code_of(files(1, {}, {id('u')})), errc::conflict) << "a former life's word";
@@ -402,7 +402,7 @@ TEST_F(disks, a_vm_whose_node_is_away_is_deleted_at_once_and_its_files_when_it_i
 
 TEST_F(disks, a_vm_that_is_being_deleted_on_a_lost_node_leaves_a_removal) {
   create(with_disk("db"), 1);
-  f.act("db", pb::VM_DELETE);
+  f.delete_now("db");
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
   f.node_down(1);
   EXPECT_EQ(f.sm.size().vms, 0U);

@@ -195,6 +195,34 @@ std::vector<row> released() {
   return all;
 }
 
+std::vector<std::pair<reason, std::string>> of_kept_data() {
+  return {
+      {make(reason::TOLD_TO_VERIFY, {2}),
+       "told to compare the copies of its disk, and to repair them with the data of node 2"},
+      {make(reason::VERIFY_DUE), "the regular comparison of the copies of its disk begins"},
+      {make(reason::VERIFY_ABORTED),
+       "the comparison of the copies of its disk ended without a result"},
+      {make(reason::COPIES_EQUAL, {1, 2}), "the copies on nodes 1 and 2 are equal"},
+      {make(reason::COPY_DIFFERS, {2, 1, 256, 1, 1}),
+       "the copy on node 2 differs from that on node 1 in at least 256 blocks of 64 KiB; it is "
+       "overwritten there with the data of node 1"},
+      {make(reason::COPY_UNREADABLE, {2, 64}),
+       "node 2 cannot read parts of its copy: 64 blocks of 64 KiB could not be compared"},
+      {make(reason::UNDELETED, {}, {"db"}), "taken back from the trash, where it was called 'db'"},
+      {make(reason::BACK_WITHOUT, {}, {"--env", "--ip"}),
+       "it is back without what it had from --env, --ip: see `help vm set`"},
+      {make(reason::BACK_WITHOUT_DISK, {}, {"data"}), "it is back without disk 'data'"},
+      {make(reason::BACK_UNSEEN, {3}),
+       "its disk was on node 3, and has not been found there; it does not start without it"},
+      {make(reason::TRASH_DELETED), "deleted from the trash"},
+      {make(reason::TRASH_EXPIRED), "deleted from the trash: its time there is over"},
+      {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the room"}};
+}
+
+TEST(words, say_what_a_comparison_has_found_and_what_became_of_a_deleted_vm) {
+  for (const auto& [why, text] : of_kept_data()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, of_levels_0_and_1_stay_as_they_were_released) {
   for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
 }
@@ -245,6 +273,7 @@ TEST(words, there_are_some_for_every_code) {
                       reason::STAYS_FAILED, reason::STARTS_AGAIN, reason::MORE_VCPUS,
                       reason::MORE_MEMORY,  reason::ADD_NODE,     reason::PIN_TO_KNOWN,
                       reason::FIX,          reason::DO_WITHOUT};
+  for (const auto& [why, text] : of_kept_data()) known.insert(why.code());
   for (const auto& [why, text] : released()) known.insert(why.code());
   for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
     known.insert(of_events);  // events_test.cpp
