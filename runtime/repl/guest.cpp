@@ -185,7 +185,7 @@ std::string errors_of_guest(const command_result& r) {
   if (!o.truncated()) return o.err();
   return o.err() + (o.err().empty() || o.err().ends_with('\n') ? "" : "\n") +
          "note: output beyond " + format_size(guest_limits::output_bytes) +
-         " was dropped: write it to a file, and fetch that with `vm copy`\n";
+         " was dropped: write it to a file, and see `help vm copy`\n";
 }
 
 int exit_code_of(const command_result& r) {

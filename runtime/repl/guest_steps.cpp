@@ -198,7 +198,7 @@ class copy_into_guest final : public guest_copy {
     if (!S_ISREG(was_.st_mode) || !is_utf8(local_))
       return finish_with(make_error(errc::invalid_argument,
                                     local_ + " is not a regular file with a name in UTF-8",
-                                    "pack a folder with tar, and unpack it with `vm exec`"));
+                                    "pack a folder with tar, and unpack it in the guest"));
     size_ = static_cast<std::uint64_t>(was_.st_size);
     return run(begin_script, {inside_.path, name_in(local_), temporary_});
   }

@@ -130,7 +130,9 @@ TEST(parse, a_text_with_a_nul_character_is_refused_and_not_cut) {
 TEST(parse, every_command_takes_the_common_flags) {
   for (const auto& c : command_table()) {
     if (c.act != action::request) continue;
-    const auto inv = parse(std::string(c.example) + " -o json --timeout 2");
+    std::string line{c.example};  // behind "--" they would be another command's
+    const auto inv =
+        parse(line.insert(std::min(line.find(" -- "), line.size()), " -o json --timeout 2"));
     ASSERT_TRUE(inv) << c.name() << ": " << inv.error().message;
     EXPECT_EQ(inv->value("-o"), "json");
   }

@@ -140,10 +140,9 @@ TEST_F(checked_vm, keeps_its_clients_with_another_check_but_not_the_former_verdi
 
 TEST_F(checked_vm, is_entered_by_its_operators_and_a_process_is_checked_by_admins) {
   ASSERT_EQ(does("vm_create { spec { name: 'p' process { argv: 'x' } } }"), "");
-  for (const char* grant :
-       {"name: 'olga' tenant: 'default' role: ROLE_OPERATOR",
-        "name: 'vic' tenant: 'default' role: ROLE_VIEWER",
-        "name: 'sam' tenant: 'shop' role: ROLE_ADMIN", "name: '*' tenant: '*' role: ROLE_NONE"})
+  for (const char* grant : {"name: 'olga' tenant: 'default' role: ROLE_OPERATOR",
+                            "name: 'vic' tenant: 'default' role: ROLE_VIEWER",
+                            "name: 'sam' tenant: 'shop' role: ROLE_ADMIN", "name: '*'"})
     ASSERT_EQ(does(std::string{"access_set { "} + grant + " } who { node: 1 }"), "");
   for (const std::string query : {"guest_exec", "guest_file"}) {
     const auto code_for = [&](const std::string& name) {
