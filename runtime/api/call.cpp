@@ -40,7 +40,7 @@ class call final : public exchange {
   ~call() override {
     cancel_all();
     if (has_ended_) return;
-    if (work_ && !plan_.wanted.dry_run)
+    if (work_ && !plan_.wanted.dry_run && work_->what_goes_on().empty())
       for (const auto& r : work_->last_words()) node_.cancel(node_.submit(r, {}));
     const auto lost = result_of(make_error(errc::connection_lost,
                                            "the client went away before this request had ended",

@@ -21,7 +21,7 @@ constexpr std::string_view frame_of_document = R"json({
   "paths": {},
   "components": {
     "securitySchemes": {
-      "token": {"type": "http", "scheme": "bearer", "description": "the word of `token create`"},
+      "token": {"type": "http", "scheme": "bearer", "description": "the word of `token create NAME`"},
       "cookie": {"type": "apiKey", "in": "cookie", "name": "__Host-blixard"}},
     "parameters": {
       "IdempotencyKey": {"name": "Idempotency-Key", "in": "header",

@@ -52,6 +52,12 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"NewToken", "tokens", "token create"},
     {"Invitations", "tokens", "node invite"},
     {"TokenList", "tokens", "token list"},
+    {"EventList", "events", "event list"},
+    {"Task", "tasks", "task show"},
+    {"TaskList", "tasks", "task list"},
+    {"VmTop", "top", "vm top"},
+    {"VmFigures", "figures", "vm figures"},
+    {"NodeTop", "top", "node top"},
     {"Caches", "caches", "cache stats"},
 });
 
@@ -140,6 +146,19 @@ json schema_from(const json* full, const json* empty) {
   return out;
 }
 
+/// The keys of these come and go with the values: a sample has only some.
+void open_up(json& schema) {
+  if (schema.contains("items")) open_up(schema["items"]);
+  if (!schema.contains("properties")) return;
+  auto& all = schema["properties"];
+  for (auto& one : all) open_up(one);
+  for (const auto* key : {"next_start", "vms_by_phase", "figures"})
+    if (all.contains(key)) {
+      all[key].erase("properties");
+      all[key].update(any_object());
+    }
+}
+
 repl::invocation example_of(std::string_view command) {
   const auto table = repl::command_table();
   const auto row = std::ranges::find(table, command, &repl::command_spec::name);
@@ -166,6 +185,7 @@ result_schemas::result_schemas() {
     const auto full = sample_of(kind, shown_by, true);
     const auto empty = sample_of(kind, shown_by, false);
     auto schema = schema_from(&full, &empty);
+    open_up(schema);
     for (auto& part : schema["properties"]) refer_to_named(part);
     named_[std::string(kind.name)] = std::move(schema);
     for (const auto& command : commands) name_by_command_[command] = kind.name;
@@ -176,10 +196,6 @@ result_schemas::result_schemas() {
 void result_schemas::add_what_no_sample_shows() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
-  // Keys that come and go with the values.
-  named_["Vm"]["properties"]["next_start"]["additionalProperties"] = true;
-  named_["ClusterStatus"]["properties"]["summary"]["properties"]["vms_by_phase"] = {
-      {"type", "object"}, {"additionalProperties", number}};
   // Lists that are put together from several answers, or leave some of one out.
   const auto add_list = [&](const char* command, const char* key, std::string_view name) {
     const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));

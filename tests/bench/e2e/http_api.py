@@ -88,7 +88,7 @@ def puts(node: Node, options: argparse.Namespace) -> list[Figure]:
             while opened and load.poll() is None:
                 for stream in opened:
                     stream.to_pulse()
-            return float(result_of(load)["ops_per_second"])
+        return float(result_of(load)["ops_per_second"])
     rate(0)  # the keys, and a warm log
     ratios = []
     for number in range(options.rounds):
@@ -126,8 +126,9 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
         for _ in range(options.streams // 10):
             stack.enter_context(contextlib.closing(api.Console(client, name="loud")))
         time.sleep(options.seconds)
-        return [(f"MB for {options.streams:,} idle streams with TLS", with_streams - before, "<= 20"),
-                (f"MB for {options.streams // 10} consoles that are not read", megabytes() - with_streams, "<= 20")]
+        with_consoles = megabytes()
+    return [(f"MB for {options.streams:,} idle streams with TLS", with_streams - before, "<= 20"),
+            (f"MB for {options.streams // 10} consoles that are not read", with_consoles - with_streams, "<= 20")]
 
 
 def measure(cluster: Cluster, options: argparse.Namespace) -> Report:

@@ -239,8 +239,10 @@ TEST_F(served, a_console_that_is_not_read_costs_one_piece_and_hears_what_it_has_
   node.answer(0, {});
   EXPECT_EQ(client.answered.status, 101);
   const auto prints = [&](std::uint64_t offset) {
-    client.out.clear();
-    turn_later();
+    while (node.calls.empty() && !client.has_ended) {
+      client.out.clear();
+      turn_later();
+    }
     pb::Answer a;
     a.set_node(1);
     a.mutable_console()->set_offset(offset);

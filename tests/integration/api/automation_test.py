@@ -1,0 +1,70 @@
+#!/usr/bin/env python3
+"""Tools that know nothing of Blixard drive it: Ansible's `uri`, and a client generated from the OpenAPI description."""
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "lib"))
+from harness import SharedCluster, environment, eventually, main, run  # noqa: E402
+
+GENERATOR = ("oazapfts@6.3.0", "@oazapfts/runtime@1.0.4", "typescript@5.8.3")
+PROGRAM = """
+import * as blixard from "./blixard.mjs";
+
+async function main() {
+  blixard.defaults.baseUrl = "%s";
+  await blixard.vmCreate({ name: "typed", tenant: "ts", vcpus: 2, label: ["a=b"], stopped: true });
+  const got = await blixard.vmList({ tenant: "ts", phase: ["stopped"] });
+  if (got.status !== 200) throw new Error("refused");
+  const vms: blixard.Vm[] = (got.data as { result: blixard.VmList }).result.vms ?? [];
+  console.log(JSON.stringify(vms.map((vm) => [vm.name, vm.vcpus, vm.labels?.["a"]])));
+}
+main();
+"""
+
+
+class Tools(SharedCluster):
+    def tool(self, *words, **env):
+        return subprocess.run(words, cwd=self.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              timeout=240, check=False, env=environment(**env))
+
+    def works(self, *words, **env):
+        done = self.tool(*words, **env)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout
+
+    def test_a_playbook_changes_nothing_the_second_time(self):
+        node = self.nodes[0]
+        eventually("all rules hold", lambda: node.ok("cluster", "status")["level"] >= 2)
+        values = {"api": node.url, "more": {"backend": "qemu", "stopped": True}}  # this node runs no guests
+
+        def play():
+            said = self.works("ansible-playbook", str(HERE / "shop.yml"), "-e", json.dumps(values), no_proxy="*",
+                              HOME=str(self.folder), ANSIBLE_REMOTE_TMP=str(self.folder), LC_ALL="C.UTF-8")
+            return (re.search(r"changed=(\d+)", said)[1], node.ok("vm", "show", "web"),
+                    node.ok("network", "show", "shop"))
+        changed, vm, network = play()
+        self.assertEqual((changed, network["subnet"], vm["nics"][0]["network"]), ("2", "10.88.0.0/24", "shop"))
+        self.assertIn("8080", str(vm["publish"]))
+        self.assertEqual(play(), ("0", vm, network))
+
+    def test_a_generated_client_compiles_and_lists_vms(self):
+        if not shutil.which("npm"):
+            self.skipTest("npm is not installed, and Debian has no generator of OpenAPI clients")
+        got = self.tool("npm", "install", "--prefix", ".", "--ignore-scripts", "--no-audit", "--no-fund",
+                        "--fetch-retries=0", "--cache", "cache", "--logs-max=0", *GENERATOR)
+        if got.returncode != 0:
+            self.skipTest(f"npm cannot get the generator: {got.stderr[:200]}")
+        (self.folder / "openapi.json").write_text(run("texts", "openapi")[1])
+        (self.folder / "main.mts").write_text(PROGRAM % self.nodes[0].url)
+        self.works("node_modules/.bin/oazapfts", "openapi.json", "blixard.mts")
+        self.works("node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "node16", "main.mts")
+        self.assertEqual(json.loads(self.works("node", "main.mjs")), [["typed", 2, "b"]])
+
+
+if __name__ == "__main__":
+    main()

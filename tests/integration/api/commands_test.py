@@ -1,0 +1,248 @@
+#!/usr/bin/env python3
+"""The HTTP API of a node without TLS: commands, streams, the page, and what is wrong with a request."""
+import hashlib
+import json
+import pathlib
+import re
+import socket
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+from api import Api, Console, Events, connect  # noqa: E402
+from harness import PATIENCE, Case, Exited, Node, SharedCluster, environment, eventually, fetch, main, run  # noqa: E402
+
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl alice"
+SMALL = {"memory": "32M", "command": "sleep 1000"}
+
+
+class OneNode(SharedCluster):
+    flags = ("--name", "alpha", "--vcpus", "64", "--memory", "8G")
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.nodes[0]
+        self.api = self.closed_later(Api(self.node.url))
+        eventually("all rules hold", lambda: self.api.ok("cluster/status")["level"] >= 2)
+
+    def closed_later(self, what):
+        self.addCleanup(what.close)
+        return what
+
+    def is_refused(self, got, status, code, says=""):
+        self.assertEqual((got.status, got.body["error"]["code"]), (status, code), got.body)
+        self.assertIn(says, got.body["error"]["message"] + " " + got.body["error"].get("hint", ""))
+
+    def test_commands_answer_as_on_the_command_line_and_as_openapi_says(self):
+        ok = self.api.ok
+        vm = ok("vm/create", name="Full", label=["a=<b>ü\"", "c=d"], env="K=V", node="alpha", wait="running", **SMALL)
+        self.assertEqual((vm["name"], vm["phase"], vm["node"], vm["labels"]),
+                         ("full", "running", 1, {"a": "<b>ü\"", "c": "d"}))
+        self.assertEqual(ok("vm/show", name="full"), self.node.ok("vm", "show", "full"))
+        self.assertEqual(ok("vm/set", name="full", vcpus=2, env=["K=W"])["name"], "full")
+        self.assertEqual(ok("vm/restart", name="full", wait="running")["restarts"], 1)
+        self.assertEqual(ok("vm/pause", name="full", wait="paused")["phase"], "paused")
+        ok("vm/resume", name="full")
+        ok("wait/vm", name="full")
+        ok("network/create", name="net", subnet="10.88.0.0/24", dns=["9.9.9.9"])
+        ok("network/set", name="net", nat="off")
+        ok("rule/create", name="in", to="c=d", port="443")
+        ok("disk/create", disk="data", size="16M")
+        ok("disk/set", disk="data", size="32M")
+        ok("quota/set", tenant="acme", vms=5)
+        image = self.folder / "tiny.raw"
+        image.write_bytes(bytes(range(256)) * 256)
+        sums = f"{hashlib.sha256(image.read_bytes()).hexdigest()}  tiny.raw\n"
+        ok("image/add", image="tiny", on_node=str(image), sums=sums)
+        ok("vm/create", name="guest", backend="qemu", image="tiny", network="net", stopped=True, ssh_key=[KEY + "\n"])
+        ok("disk/attach", disk="data", vm="guest")
+        ok("kv/put", key="-k", value="--v")
+        ok("kv/cas", key="-k", old="--v", new="a b&c")
+        self.assertEqual(ok("kv/get", key="-k")["value"], "a b&c")
+        ok("cluster/plan", fail=["alpha"])
+        ok("network/show", name="net")
+        ok("node/cordon", node="alpha")
+        ok("node/uncordon", node=1)
+        known = {"name": "full", "node": 1, "disk": "data", "image": "tiny", "key": "-k", "tenant": "acme"}
+        for path, methods in self.api.description()["paths"].items():
+            if "get" not in methods or path in Api.tried or path in ("/v1/event/follow", "/v1/vm/console"):
+                continue
+            with self.subTest(path):
+                members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"] if p["required"]}
+                got = self.api.get(path[4:], **members)
+                self.assertIn(got.status, (200, 404) if path == "/v1/task/show" else (200,), got.body)
+        ok("vm/delete", name=["full", "guest"], wait="deleted")
+        self.assertEqual(self.api.get("vm/show", name="full").status, 404)
+        self.assertEqual(json.loads(run("texts", "openapi")[1]), self.api.description())
+
+    def test_the_examples_of_the_readme_work(self):
+        readme = (ROOT / "runtime/api/README.md").read_text()
+        [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith("curl")]
+        done = subprocess.run(["sh", "-ec", script], cwd=self.folder, capture_output=True, text=True, check=False,
+                              timeout=PATIENCE, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        created, listed, tried, stopped = map(json.loads, done.stdout.splitlines())
+        self.assertEqual(created["result"]["phase"], "running")
+        self.assertEqual(listed["result"]["vms"], [{"name": "web", "node": 1}])
+        self.assertTrue(tried["dry_run"])
+        self.assertEqual([vm["result"]["phase"] for vm in stopped["result"]["vms"]], ["stopped"])
+        self.assertEqual(json.loads((self.folder / "openapi.json").read_text())["openapi"], "3.0.3")
+
+    def test_lists_have_filters_fields_and_pages(self):
+        for i in range(5):
+            self.api.ok("vm/create", name=f"p{i}", tenant="pages", label=f"odd={i % 2}", stopped=True, **SMALL)
+        first = self.api.ok("vm/list", tenant="pages", label="odd=0", limit=2, fields="name,phase")
+        self.assertEqual(first["vms"], [{"name": "p0", "phase": "stopped"}, {"name": "p2", "phase": "stopped"}])
+        rest = self.api.ok("vm/list", tenant="pages", label="odd=0", after=first["next"], fields="name")
+        self.assertEqual(rest, {"vms": [{"name": "p4"}], "truncated": False, "next": ""})
+        self.is_refused(self.api.get("vm/list", fields="nmae"), 400, "invalid_argument", " name, ")
+
+    def test_a_key_makes_a_request_happen_once(self):
+        post = self.api.post
+        first = post("vm/create", "one", name="once", tenant="keys", label="k=1", **SMALL)
+        again = post("vm/create", "one", name="once", tenant="keys", label=["k=1"], **SMALL)
+        self.assertEqual((again.status, again.body), (200, first.body))
+        self.is_refused(post("vm/create", "one", name="other", **SMALL), 422, "conflict", "Idempotency-Key")
+        self.is_refused(post("vm/create", "two", name="once", tenant="keys", **SMALL), 409, "already_exists")
+        several = [post("vm/restart", "three", tenant="keys", label="k=1") for _ in range(2)]
+        self.assertEqual((several[1].status, several[1].body), (200, several[0].body))
+        self.assertEqual(self.api.ok("vm/show", name="once", tenant="keys")["restarts"], 1)
+        self.is_refused(post("vm/stop", "three", tenant="keys", label="k=1"), 422, "conflict")
+
+    def test_a_dry_run_answers_as_the_command_would_and_changes_nothing(self):
+        self.api.ok("quota/set", tenant="dry", vms=2)
+        self.api.ok("vm/create", name="there", tenant="dry", stopped=True, **SMALL)
+
+        def tried(path, **members):
+            return self.api.post(path, tenant="dry", dry_run=True, **members)
+        for _ in range(3):
+            got = tried("vm/create", name="new", wait="running", **SMALL)
+            self.assertEqual((got.status, got.body["dry_run"], got.body["result"]["node"]), (200, True, 1))
+        self.is_refused(tried("vm/create", name="there", **SMALL), 409, "already_exists")
+        self.is_refused(tried("vm/create", name="huge", memory="1T"), 422, "unplaceable")
+        self.assertEqual(tried("vm/set", name="there", vcpus=3).body["result"]["vcpus"], 3)
+        self.assertEqual([vm["op"] for vm in tried("vm/delete", name=["there", "not"]).body["result"]["vms"]],
+                         ["ok", "fail"])
+        self.assertEqual(self.api.ok("vm/list", tenant="dry", fields="name,vcpus")["vms"],
+                         [{"name": "there", "vcpus": 1}])
+        self.assertEqual(self.api.ok("event/list", tenant="dry", vm="new")["events"], [])
+        self.api.ok("quota/set", tenant="dry", vms=1)
+        self.is_refused(tried("vm/create", name="new", **SMALL), 422, "quota_exceeded")
+
+    def test_a_wait_that_is_in_vain_says_that_the_command_was_carried_out(self):
+        got = self.api.post("vm/create", name="still", stopped=True, wait="running", timeout=2, **SMALL)
+        self.is_refused(got, 504, "timeout", "the command was carried out, but still is not running")
+
+    def test_no_request_names_a_file_of_the_node(self):
+        secret = self.folder / "secret.pub"
+        secret.write_text(KEY)
+        guest = {"name": "x", "backend": "qemu", "stopped": True}
+        self.is_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
+                        "no public key")
+        self.is_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
+        self.is_refused(self.api.post("cluster/backup", file=str(self.folder / "made")), 501, "unsupported")
+        self.is_refused(self.api.post("source", file=str(secret)), 404, "not_found")
+        self.assertEqual(list(self.folder.iterdir()), [secret])
+
+    def test_wrong_requests_are_told_what_is_wrong(self):
+        as_json = {"Content-Type": "application/json"}
+        for method, path, body, headers, status, says in (
+                ("GET", "/v1/vm/lsit", None, {}, 404, "did you mean /v1/vm/list?"),
+                ("GET", "/v1/vm/delete?name=a", None, {}, 405, "POST"),
+                ("DELETE", "/v1/vm/list", None, {}, 405, "GET"),
+                ("POST", "/v1/vm/stop", "name=a", {"Content-Type": "text/plain"}, 415, "application/json"),
+                ("POST", "/v1/vm/stop", '{"name":', as_json, 400, "not JSON"),
+                ("POST", "/v1/vm/stop", '{"name":"a","froce":true}', as_json, 400, "did you mean force?"),
+                ("POST", "/v1/vm/create", json.dumps({"name": "<b>" + "ü" * 1000}), as_json, 400, "is not a name"),
+                ("POST", "/v1/kv/put", b" " * (4 * 2**20 + 1), as_json, 413, "4M"),
+                ("GET", "/v1/vm/list", None, {"X-Long": "x" * 20000}, 431, "16K"),
+                ("GET", "/v1/vm/list", None, {"Origin": "http://other.example"}, 403, "another origin"),
+                ("GET", "/v1/vm/list", None, {"Host": "other.example"}, 421, "loopback"),
+                ("GET", "/v1/vm/console?name=a", None, {}, 426, "WebSocket")):
+            with self.subTest(status):
+                got = self.api.raw(method, path, body, headers)
+                self.assertEqual((got.status, got.body["op"]), (status, "fail"), got.body)
+                self.assertIn(says, json.dumps(got.body["error"]))
+                self.assertLess(len(json.dumps(got.body, ensure_ascii=False)), 500)
+        chunks = iter([b'{"key":"ch', b'unks","value":"1"}'])
+        self.assertEqual(self.api.raw("POST", "/v1/kv/put", chunks, as_json).status, 200)
+        with connect(self.node.url) as line:  # two at once, and no more to come
+            line.sendall(2 * b"GET /v1/kv/get?key=chunks HTTP/1.1\r\n\r\n")
+            line.shutdown(socket.SHUT_WR)
+            self.assertEqual(line.makefile("rb").read().count(b'"value":"1"'), 2)
+
+    def test_a_stream_goes_on_from_a_list_and_from_its_last_id(self):
+        index = self.api.get("vm/list").body["index"]
+        self.api.ok("vm/create", name="e1", tenant="seen", stopped=True, **SMALL)
+        self.api.ok("vm/create", name="e1", tenant="unseen", stopped=True, **SMALL)
+        stream = self.closed_later(Events(self.api, after=index, tenant="seen"))
+        self.assertEqual((stream.status, stream.headers["Content-Type"]), (200, "text/event-stream"))
+        fresh = self.closed_later(Events(self.api, tenant="seen"))
+        kind, pulse = fresh.next()
+        self.assertEqual((kind, pulse["node"], pulse["leader"]), ("pulse", 1, 1))
+        self.api.ok("vm/create", name="e2", tenant="seen", stopped=True, **SMALL)
+        got = stream.until(lambda e: e["name"] == "e2")
+        stream.to_pulse()
+        self.assertEqual(fresh.until(lambda e: True), got[-1:])
+        self.api.ok("vm/create", name="e3", tenant="seen", stopped=True, **SMALL)
+        resumed = self.closed_later(Events(self.api, stream.last_id, after=index, tenant="seen"))
+        self.assertEqual([e["name"] for e in resumed.until(lambda e: True)], ["e3"])
+        self.assertEqual(got[0], self.api.ok("event/list", tenant="seen")["events"][0])
+
+    def test_a_console_shows_what_was_printed_and_takes_what_is_typed(self):
+        self.api.ok("vm/create", name="talk", memory="32M", wait="running",
+                    command="sh -c 'echo ready; while read line; do echo got $line; done'")
+        watcher, console = (self.closed_later(Console(self.api, name="talk", read_only=only)) for only in (True, False))
+        self.assertEqual((console.status, console.next(Console.TEXT)), (101, {"terminal": False}))
+        watcher.shows(b"ready")
+        watcher.send(b"unheard\n")
+        watcher.send(b"still there?", Console.PING)
+        self.assertEqual(watcher.next(Console.PONG), b"still there?")
+        console.send("grüß".encode())
+        console.send(b" dich\n", Console.TEXT)
+        watcher.shows("got grüß dich".encode())
+        self.assertNotIn(b"unheard", watcher.shown)
+        watcher.send(b"\x03\xe8", Console.CLOSE)
+        self.assertEqual(watcher.next(Console.CLOSE), b"\x03\xe8")
+        self.api.ok("vm/delete", name="talk", force=True)
+        while "error" not in (last := console.next(Console.TEXT)):
+            pass
+        self.assertEqual((last["error"]["code"], console.next(Console.CLOSE)), ("not_found", b"\x03\xe8"))
+        self.assertEqual(self.closed_later(Console(self.api, name="talk")).status, 404)
+        foreign = {"Origin": "http://other.example"}
+        self.assertEqual(self.closed_later(Console(self.api, foreign, name="talk")).status, 403)
+
+    def test_the_page_comes_with_its_policy_and_is_not_sent_twice(self):
+        got = self.api.raw("GET", "/")
+        self.assertEqual((got.status, got.body), (200, (ROOT / "apps/page/site/index.html").read_bytes()))
+        self.assertRegex(got.headers["Content-Security-Policy"], "^default-src 'none';.* frame-ancestors 'none'$")
+        self.assertNotIn("unsafe", got.headers["Content-Security-Policy"])
+        self.assertEqual(self.api.raw("GET", "/", headers={"If-None-Match": got.headers["ETag"]}).status, 304)
+        self.assertEqual(self.api.raw("HEAD", "/").headers["Content-Length"], str(len(got.body)))
+        self.assertRegex(fetch(self.node.metrics, "/metrics")[1], r"(?m)^blixard_http_requests_total [1-9]")
+
+
+class Settings(Case):
+    def test_a_folder_takes_the_place_of_the_pages_files_and_nothing_beside_it_is_served(self):
+        (self.folder / "site").mkdir()
+        (self.folder / "beside.html").write_text("secret")
+        node = self.cluster(1, "--page-dir", str(self.folder / "site"))[0]
+        api = Api(node.url)
+        self.addCleanup(api.close)
+        for text in ("one", "two"):
+            (self.folder / "site/index.html").write_text(text)
+            self.assertEqual(api.raw("GET", "/").body, text.encode())
+        self.assertEqual([api.raw("GET", path).status for path in ("/xterm.js", "/../beside.html")], [200, 404])
+
+        other = Node(self.folder, 2, ["--backend", "process", "--bootstrap"])
+        self.addCleanup(other.end)
+        with self.assertRaisesRegex(Exited, "exited with 4: .*http: cannot listen on"):
+            other.start("--http", node.url.removeprefix("http://"))
+        with self.assertRaisesRegex(Exited, "exited with 3"):
+            other.start("--http", "0.0.0.0:0")
+        self.assertEqual(other.start("--http", "off").url, "")
+
+
+if __name__ == "__main__":
+    main()
