@@ -108,6 +108,8 @@ class maker final : public caf::blocking_actor {
             asked = true;
           },
           caf::after(look_every) >> [] {});
+      // Also while its client stands still, which is told when it comes again.
+      if (const auto stop = task_.standing().stop) task_.end(*stop);
       if (facts_.process_ends.load(std::memory_order_relaxed) ||
           (!asked && std::chrono::steady_clock::now() > until))
         return false;

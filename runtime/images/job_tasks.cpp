@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "runtime/base/names.hpp"
@@ -16,6 +17,8 @@ namespace {
 
 /// Of uploads whose tasks are remembered. More go on without one.
 constexpr std::size_t uploads_known_max = 256;
+/// A client that stood still while its upload was cancelled must not just begin it again.
+constexpr std::chrono::milliseconds stop_is_kept = std::chrono::hours{1};
 
 pb::Task image_task(const std::string& name, const std::string& tenant, const std::string& vm) {
   pb::Task out;
@@ -159,8 +162,10 @@ void jobs::end_stopped_tasks() {
       for (const auto file : std::exchange(u.files, {})) ::unlink(path_of_upload(file).c_str());
       u.task.end(*stop);
     }
-  std::erase_if(uploads_,
-                [this](const auto& u) { return clock::now() - u.second.asked >= patience_; });
+  std::erase_if(uploads_, [this](const auto& each) {
+    const upload_task& u = each.second;
+    return clock::now() - u.asked >= (u.task.standing().stop ? stop_is_kept : patience_);
+  });
 }
 
 }  // namespace blixard::images

@@ -241,7 +241,7 @@ void jobs::run(job& j) const {
   {
     const std::scoped_lock lock{j.mutex};
     if (!image && j.no_room.code != errc::ok) image = tl::unexpected(j.no_room);
-    if (!image && j.given_up && !stopping_) image = tl::unexpected(why_not(j));
+    if (!image && !goes_on(j) && !stopping_) image = tl::unexpected(why_not(j));
     end_task(j, image);
     if (image) {
       *j.shown.mutable_image() = std::move(*image);

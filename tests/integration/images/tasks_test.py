@@ -5,6 +5,7 @@ import hashlib
 import http.server
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,6 +13,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, PATIENCE, SharedCluster, environment, eventually, main  # noqa: E402
+from partition import Link  # noqa: E402
 
 DISK = bytes(range(1, 256)) * 8192
 
@@ -39,13 +41,16 @@ class Tasks(SharedCluster):
 
     def setUp(self):
         super().setUp()
-        eventually("the cluster knows tasks", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        self.knows_tasks()
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), HalfWay)
         self.server.rest = threading.Event()
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
         self.addCleanup(self.server.server_close)
         self.addCleanup(self.server.shutdown)
         self.addCleanup(self.server.rest.set)
+
+    def knows_tasks(self):
+        eventually("the cluster knows tasks", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
 
     def client(self, node, *words):
         client = subprocess.Popen([BIN, "ctl", "--connect", node.address, *words], env=environment(), text=True,
@@ -75,6 +80,20 @@ class Tasks(SharedCluster):
         told = [e["text"] for e in events if task["what"] in e["text"]]
         self.assertIn("has begun", told[0])
         self.assertIn(how, told[-1])
+
+    def cancel_while_it_hangs(self, kind, *words):
+        """Its client hangs after 200 kB. The task ends without it, and the client hears why."""
+        link = Link()
+        self.addCleanup(link.close)
+        link.target, link.bytes_left = self.nodes.leader().address, 200_000
+        client = self.client(link, "--timeout", str(PATIENCE), *words)
+        task = self.the_task(lambda t: t["kind"] == kind and not link.is_open.is_set())
+        self.nodes.ok("task", "cancel", str(task["id"]))
+        self.is_over(task, "was cancelled")
+        link.heal()
+        self.assertNotEqual(client.wait(PATIENCE), 0)
+        self.assertIn(f"task {task['id']} was cancelled", client.stderr.read())
+        return task
 
     def interrupt(self, client, task):
         client.send_signal(signal.SIGINT)
@@ -139,6 +158,43 @@ class Tasks(SharedCluster):
 
         eventually(told, lambda: told() == ["image add uploaded has begun", "image add uploaded is done",
                                             "cluster backup has begun", "cluster backup is done"])
+        former = (self.folder / "backup").read_bytes()
+        self.cancel_while_it_hangs("cluster-backup", "cluster", "backup", str(self.folder / "backup"))
+        self.assertEqual([f.read_bytes() == former for f in self.folder.glob("backup*")], [True])
+
+    def test_a_restore_that_is_cancelled_makes_no_vm_and_can_be_given_again(self):
+        if shutil.which("qemu-system-x86_64") is None:
+            self.skipTest("qemu-system-x86_64 is not installed")
+        self.nodes = self.cluster(1, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
+        self.knows_tasks()
+        (self.folder / "disk.raw").write_bytes(DISK)
+        file = str(self.folder / "web.qcow2")
+        self.nodes.ok("image", "add", "base", str(self.folder / "disk.raw"))
+        self.nodes.ok("vm", "create", "web", "--image", "base", "--memory", "32M", "--stopped")
+        self.nodes.ok("backup", "create", "web", file)
+        task = self.cancel_while_it_hangs("restore", "backup", "restore", file, "back")
+        self.assertEqual((task["what"], task["vm"], task["step"]), ("restore of back", "back", "uploading"))
+        self.assertEqual(self.nodes.ctl("vm", "show", "back")[1]["error"]["code"], "not_found")
+        self.assertEqual([f for node in self.nodes for f in (node.data / "images").glob("upload-*")], [])
+        self.assertEqual(self.nodes.ok("backup", "restore", file, "back")["name"], "back")
+
+    def test_a_drain_outlives_its_client_and_takes_its_moves_with_it_when_cancelled(self):
+        deaf = """sh -c 'trap "" TERM; echo deaf; exec sleep 1000'"""
+        self.nodes.ok("vm", "create", "slow", "--memory", "32M", "--stop-timeout", "300", "--command", deaf)
+        eventually("it will not stop",
+                   lambda: "deaf" in self.nodes.ctl("vm", "logs", "slow")[1].get("result", {}).get("lines", []))
+        number = self.nodes.ok("vm", "show", "slow")["node"]
+        client = self.client(self.nodes[0], "node", "drain", str(number), "--leave")
+        move = self.the_task(lambda t: t["kind"] == "move")
+        drain = self.nodes.ok("task", "show", str(move["part_of"]))
+        self.interrupt(client, drain)
+        refused = self.nodes.ctl("task", "cancel", str(move["id"]))[1]["error"]
+        self.assertIn(f"`task cancel {drain['id']}`", refused["hint"])
+        self.nodes.ok("task", "cancel", str(drain["id"]))
+        self.is_over(drain, "was cancelled")
+        self.assertEqual(self.nodes.ok("vm", "show", "slow")["node"], number)
+        self.nodes.ok("vm", "delete", "slow", "--force", "--yes")
+        eventually("it is gone", lambda: self.nodes.ctl("vm", "show", "slow")[0] == 3)
 
     def test_a_drain_says_what_it_waits_for_and_can_be_cancelled(self):
         self.nodes.ok("vm", "create", "pinned", "--node", "3", "--memory", "32M", "--command", "sleep 1000")

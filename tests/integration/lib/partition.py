@@ -20,6 +20,7 @@ class Link:
         self.is_open = threading.Event()
         self.is_open.set()
         self.sockets, self.closed = [], False
+        self.bytes_left = None  # until it is cut by itself
         threading.Thread(target=self._accept, daemon=True).start()
 
     def _accept(self):
@@ -50,8 +51,16 @@ class Link:
                         if not data:
                             return
                         key.data.sendall(data)
+                        self._count(len(data))
             except (OSError, ValueError):
                 return  # one side is gone: so is the other
+
+    def _count(self, passed):
+        if self.bytes_left is not None:
+            self.bytes_left -= passed
+            if self.bytes_left <= 0:
+                self.bytes_left = None
+                self.cut()
 
     def cut(self):
         self.is_open.clear()

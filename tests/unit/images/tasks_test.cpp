@@ -190,6 +190,16 @@ struct working_node : ::testing::Test {
     const std::scoped_lock lock{mutex};
     return order.has_value();
   }
+  /// The first piece of a file for job 5, which has only its size.
+  pb::Query upload_begun() {
+    pb::Query q;
+    q.mutable_upload()->set_id(9);
+    q.mutable_upload()->set_total(8192);
+    q.mutable_upload()->mutable_purpose()->set_job(5);
+    EXPECT_EQ(it->answer(q).error(), 0U);
+    EXPECT_TRUE(hear().has_task_begin());
+    return q;
+  }
   /// Of a backup of 4096 bytes that waits to be read.
   pb::FileRead backed_up() {
     start();
@@ -259,6 +269,26 @@ TEST_F(working_node, an_upload_is_a_task_and_leaves_no_file_when_it_is_cancelled
   EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::cancelled);
   EXPECT_FALSE(has_file("upload-"));
   EXPECT_TRUE(hear().task_say().ended());
+}
+
+TEST_F(working_node, a_cancelled_upload_does_not_begin_again_when_its_client_comes_back_late) {
+  start(std::chrono::milliseconds{0});
+  const auto again = upload_begun();
+  cancel();
+  it->tick();
+  EXPECT_EQ(it->answer(again).message(), "task 12 was cancelled");
+}
+
+TEST_F(working_node, a_job_whose_upload_was_cancelled_says_so_and_does_not_miss_its_file) {
+  start();
+  (void)upload_begun();
+  cancel();
+  pb::Query q;
+  q.mutable_job_start()->set_id(5);
+  q.mutable_job_start()->mutable_image()->set_upload(9);
+  (void)it->answer(q);
+  ASSERT_TRUE(comes_true([this] { return shown(5).ended(); }));
+  EXPECT_EQ(shown(5).message(), "task 12 was cancelled");
 }
 
 TEST_F(working_node, a_backup_is_done_when_its_client_has_read_it) {
