@@ -140,11 +140,11 @@ std::string overview() {
     rows.back().second += (rows.back().second.empty() ? "" : ", ") + std::string(c.verb);
   }
   rows.emplace_back("tools", tools);
-  std::string out = "A command is a noun, a verb, a name and flags:\n";
+  std::string out =
+      "A command is a noun, a verb, a name and flags. More: help vm, help vm create\n";
   for (const auto& [noun, verbs] : rows) out += row(noun, verbs, 10);
   return out + "To begin: vm create web, then wait vm web, then vm logs web\n" +
-         "Every command takes -o table|json, and --timeout S for how long to wait [10]\n" +
-         "help vm lists what can be done with VMs, help vm create explains one command.\n";
+         "Every command takes -o table|json, and --timeout S for how long to wait [10]\n";
 }
 
 }  // namespace
