@@ -41,7 +41,8 @@ invocation list_of(const completion& wanted) {
   // Behind all names that sort before the word. What is no plain text begins no name.
   const bool is_plain =
       std::ranges::all_of(wanted.word, [](char c) { return c > ' ' && c < 0x7f; });
-  std::string before = is_plain ? wanted.word : std::string{};
+  const bool is_by_name = wanted.group != "task";  // those are in the order of their numbers
+  std::string before = is_plain && is_by_name ? wanted.word : std::string{};
   if (!before.empty()) {
     --before.back();
     before += '\x7f';

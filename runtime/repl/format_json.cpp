@@ -74,9 +74,11 @@ std::vector<std::string> names_of(const command_result& r, const invocation& lis
   if (!r.ok()) return out;
   for (const auto& part : result_json(r, &list))
     if (part.is_array())
-      for (const auto& one : part)
-        if (one.is_object() && !one.empty() && one.front().is_string())
-          out.push_back(one.front().get<std::string>());
+      for (const auto& one : part) {
+        if (!one.is_object() || one.empty()) continue;
+        if (one.front().is_string()) out.push_back(one.front().get<std::string>());
+        if (one.front().is_number()) out.push_back(one.front().dump());
+      }
   return out;
 }
 

@@ -22,7 +22,7 @@ constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
 constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
     "starting", "uploading", "downloading", "copying", "checking", "sending"};
 
-constexpr std::array task_arg{arg_spec{.name = "ID"}};
+constexpr std::array task_arg{arg_spec{.name = "ID", .kind = completes::listed, .choices = "task"}};
 constexpr std::array task_list_flags{
     flag_spec{.name = "--tenant",
               .value = "T",

@@ -5,6 +5,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/repl/commands.hpp"
@@ -62,6 +63,11 @@ TEST(cluster_tasks, are_a_table) {
       "1502  image add debian12     al\\x1bice  1       40s  downloading, 43 % of 1K\n"
       "   -  copy of db for node 3  -          1         -  80 %\n");
   EXPECT_EQ(render_text(task_answer(""), task_command("task list")), "no tasks\n");
+}
+
+TEST(cluster_tasks, those_with_an_id_are_offered_for_completion) {
+  const auto r = task_answer(std::string{a_drain} + " items { kind: COPY } items { id: 1502 }");
+  EXPECT_EQ(names_of(r, task_command("task list")), (std::vector<std::string>{"1431", "1502"}));
 }
 
 TEST(cluster_tasks, one_is_shown_with_all_that_it_waits_for) {
