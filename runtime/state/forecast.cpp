@@ -22,6 +22,11 @@ bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, s
   return std::binary_search(ascending.begin(), ascending.end(), node);
 }
 
+/// The nodes that fail, then those that were drained: no VM starts from a copy that is left there.
+node_id switched_off(const pb::WhatIf& q, int n) {
+  return node_id{n < q.fail_size() ? q.fail(n) : q.drain(n - q.fail_size())};
+}
+
 pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
   pb::Fate out;
   out.set_tenant(vm.spec().tenant());
@@ -101,7 +106,8 @@ std::size_t forecast::steps_of(stage s) const {
     case stage::copy:
       return question_.drain().empty() ? 0 : vms_.size();
     case stage::fail:
-      return static_cast<std::size_t>(question_.fail_size());
+      return static_cast<std::size_t>(question_.fail_size()) +
+             static_cast<std::size_t>(question_.drain_size());
     case stage::lose:
     case stage::start:
       return question_.fail().empty() ? 0 : vms_.size();
@@ -125,7 +131,7 @@ void forecast::step(stage s, std::size_t n) {
     case stage::copy:
       return move_copies(vms_[n]);
     case stage::fail:
-      return play_.fail(node_id{question_.fail(static_cast<int>(n))});
+      return play_.fail(switched_off(question_, static_cast<int>(n)));
     case stage::lose:
       return lose(vms_[n]);
     case stage::start:

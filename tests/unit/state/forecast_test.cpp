@@ -269,6 +269,15 @@ TEST(a_plan, adds_then_drains_then_lets_fail) {
               ElementsAre("db STARTS 3", "wide MOVES 3"));
 }
 
+TEST(a_plan, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
+  led_cluster c{{4, 4}};
+  c.has("db", a_disk, 1);
+  c.runs("db");
+  EXPECT_THAT(told(c.what_if("fail: 1")), ElementsAre("db STARTS 2"));
+  EXPECT_THAT(told(c.what_if("drain: 2 fail: 1")),
+              ElementsAre("db WAITS_FOR_DISK", "db COPY_STAYS"));
+}
+
 TEST(a_new_node, takes_the_vms_that_wait_and_has_the_labels_that_it_was_given) {
   led_cluster c{{4, 4}, "ab"};
   c.has("picky", "placement { constraints { key: 'zone' value: 'b' } }");
