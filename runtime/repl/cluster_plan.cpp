@@ -197,7 +197,7 @@ std::string majority_text(const pb::Forecast& f) {
   const auto left = std::to_string(f.voters_left()) + " of " + std::to_string(f.voters()) +
                     (f.voters_left() == 1 ? " voters is left" : " voters are left");
   if (has_majority(f)) return "yes: " + left;
-  return "no: " + left + "; all VMs freeze, and the rest happens only with more";
+  return "no: " + left + "; all VMs freeze, and none is placed until a majority is back";
 }
 
 std::string forecast_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {

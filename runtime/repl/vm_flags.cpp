@@ -85,7 +85,7 @@ constexpr std::array all_flags{
     flag_spec{.name = "--soft", .help = "put them together if there is no other way"},
     flag_spec{.name = "--spread",
               .value = "LABEL",
-              .help = "spread the group over the values of this node label, such as zone"},
+              .help = "spread the --anti-affinity group by this node label (zone), if possible"},
     flag_spec{.name = "--label", .value = "K=V", .help = "a label of the VM", .repeated = true},
     flag_spec{.name = "--priority",
               .value = "N",
@@ -452,7 +452,8 @@ checked fill_group(const invocation& i, pb::Placement& placement, spec_of what) 
       return refuse("--spread: " + build::quoted(*label) + " is not the key of a node label",
                     "such as --spread zone");
     if (what == spec_of::new_vm && placement.anti_affinity_group().empty())
-      return refuse("--spread needs --anti-affinity", "it names the group of VMs to spread");
+      return refuse("--spread needs --anti-affinity",
+                    "name the group of VMs to spread, such as --anti-affinity web");
     placement.set_spread(*label);
   }
   if (what == spec_of::new_vm && placement.anti_affinity_group().empty() &&
