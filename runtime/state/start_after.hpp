@@ -20,8 +20,8 @@ inline constexpr std::size_t after_max_vms = 1000;
 [[nodiscard]] bool may_start_after(const fleet& all, const pb::VmSpec& before,
                                    const pb::VmSpec& next, pb::Answer& answer);
 
-/// Of a VM of a backup, whose VMs come back in any order and under any name: leaves out what would
-/// make it wait for itself.
+/// Of a VM out of a backup or the trash, whose VMs come back in any order and under any name:
+/// leaves out what would make it wait for itself.
 void leave_out_circles(const fleet& all, pb::VmSpec& spec);
 
 }  // namespace blixard::state

@@ -19,6 +19,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/trash.hpp"
 #include "runtime/state/vm_create.hpp"
@@ -39,6 +40,7 @@ class undeletion : at_work {
     if (!take_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
         !find_data() || !find_images() || !take_addresses())
       return;
+    leave_out_circles(vms_and_nodes, *vm_.mutable_spec());
     const pb::VmSpec alone = spec();  // disks that no VM has are counted on their nodes
     if (take_attached() && find_seat(alone)) store();
   }

@@ -83,6 +83,19 @@ struct trash : testing::named_disks {
   }
 };
 
+TEST_F(trash, a_vm_that_comes_back_under_another_name_does_not_wait_for_itself) {
+  use_db();
+  for (const std::string name : {"cache", "web"})
+    ASSERT_EQ(does("vm_create { spec { name: '" + name + "' } }").message(), "");
+  ASSERT_EQ(does("vm_set { name: 'db' spec { after: ['cache', 'web'] } fields: 25 }").message(),
+            "");
+  delete_db();
+  ASSERT_EQ(does("vm_action { name: 'web' action: VM_DELETE }").message(), "");
+  say_gone("web");
+  ASSERT_EQ(undelete("name: 'web'").message(), "");
+  EXPECT_THAT(f.vm("web").spec().after(), ElementsAre("cache"));
+}
+
 TEST_F(trash, a_vm_comes_back_stopped_with_its_disk_and_its_address) {
   const auto was = use_db();
   delete_db();
