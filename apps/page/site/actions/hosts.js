@@ -27,7 +27,8 @@ function forecast({ value, failure }) {
   if (!value) return h('div.notice.idle', h('p', failure ? prose(failure.message) : 'Asking what would happen…'));
   const more = value.vms.length > NAMED_MAX;
   return h('div.notice', { class: value.ok ? 'good' : 'warn' },
-    h('h3', forecastText(value)),
+    h('h3', forecastText({ ...value, majority: true })),
+    !value.majority && h('p', 'Do not switch it off afterwards: the other hosts are no majority.'),
     value.vms.length > 0 && h('dl.reasons', value.vms.slice(0, NAMED_MAX).map(vm => h('div',
       h('dt', fullName(vm)),
       h('dd', vm.to ? `to ${hostName(vm.to)}` : prose([fateText(vm.fate), vm.note].filter(Boolean).join(': '))))),

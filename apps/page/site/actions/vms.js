@@ -17,10 +17,12 @@ export const APPLIES = {
 
 const subject = vms => vms.length === 1 ? fullName(vms[0]) : count(vms.length, 'VM');
 
-/** A command is for one tenant. */
+/** A command is for one tenant. For many VMs it may need more than the usual time. */
 function byTenant(vms) {
-  return [...new Set(vms.map(vm => vm.tenant))].map(tenant =>
-    reference({ tenant, name: vms.filter(vm => vm.tenant === tenant).map(vm => vm.name) }));
+  return [...new Set(vms.map(vm => vm.tenant))].map(tenant => ({
+    ...reference({ tenant, name: vms.filter(vm => vm.tenant === tenant).map(vm => vm.name) }),
+    ...vms.length > 100 && { timeout: 300 },
+  }));
 }
 
 /** What interrupts a guest's work asks first. */

@@ -51,9 +51,9 @@ function names() {
 
 export const hostName = id => id ? names().get(id) || `node-${id}` : '';
 
-/** The node's sentences call hosts by their numbers, people by their names. Commands in them stay as they are. */
-export const withHostNames = text => text.replace(/`[^`]*`|\bnodes? (\d+(?:(?:, | and | or )\d+(?! ?\w))*)\b/g,
-  (all, ids) => ids && names().has(parseInt(ids)) ? ids.replace(/\d+/g, id => hostName(Number(id))) : all);
+/** "node 2" and "node rack-7" in a sentence become what the page calls that host. Commands stay as they are. */
+export const withHostNames = text => text.replace(/`[^`]*`|\bnode ([\w.-]*\w)/g, (all, word) =>
+  names().has(Number(word)) ? hostName(Number(word)) : [...names().values()].includes(word) ? word : all);
 
 export const fullName = ({ tenant, name }) => tenant && tenant !== 'default' ? `${tenant}/${name}` : name;
 

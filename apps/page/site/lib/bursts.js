@@ -1,6 +1,6 @@
 // What has happened to many things at once is one line.
 
-const GAP_MS = 10000;
+export const GAP_MS = 10000;
 const MANY = 5;
 
 /** Each line is a list of events. Events and lines have the newest first. */

@@ -43,6 +43,7 @@ export function openForm(name, options = {}) {
     [member, Array.isArray(value) ? value.map(quoted).join(' ') : value]));
   const form = { ...options, command, targets, fields, first, typed, confirmed: '', showsAll: false, close: null };
   form.close = openDialog(options.title ?? name, () => formView(form));
+  if (command.reads && !fields.some(field => field.required) && !trouble()) submit(form);
 }
 
 function valuesOf({ fields, typed }) {
@@ -85,11 +86,12 @@ function formView(form) {
     event.preventDefault();
     if (isReady) submit(form);
   };
+  const preview = !form.failure && form.preview?.(requestsOf(form)[0]);
   const reveal = element => element.scrollIntoView({ block: 'nearest' });
   return h('form', { onsubmit, mount: () => () => { form.isClosed = true; } },
     h('div.scrolls', { tabindex: -1 },
       h('p.quiet', form.text ?? `${capital(command.summary)}.`),
-      first.length > 0 && h('div.fields', first.map(view)),
+      first.length > 0 ? h('div.fields', first.map(view)) : preview,
       others.length > 0 && h('button.plain.small.more', {
         type: 'button',
         'aria-expanded': form.showsAll,
@@ -97,7 +99,7 @@ function formView(form) {
       }, 'More', icon(form.showsAll ? 'up' : 'down')),
       form.showsAll && h('div.fields.others', others.map(view)),
       form.confirm && confirmation(form),
-      !form.failure && form.preview?.(requestsOf(form)[0]),
+      first.length > 0 && preview,
       form.failure && h('div.outcome', { key: form.failure, mount: reveal }, refusal(form.failure)),
       form.result && h('div.outcome', { key: form.result, mount: reveal }, resultView(form.result))),
     h('footer',

@@ -27,4 +27,4 @@ const PATHS = {
 };
 
 export const icon = name =>
-  h('svg.icon', { class: name, viewBox: '0 0 16 16', 'aria-hidden': true }, h('path', { d: PATHS[name] }));
+  h('svg.icon', { 'data-shape': name, viewBox: '0 0 16 16', 'aria-hidden': true }, h('path', { d: PATHS[name] }));

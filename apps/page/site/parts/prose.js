@@ -28,8 +28,9 @@ async function copy(text, shown) {
   redraw();
 }
 
-/** A line may end between words, and not behind the dashes of a flag. */
-const unbroken = text => text.split(/(?<=\s)(-\S+)/).map((part, i) => i % 2 ? h('span', part) : part);
+/** A line may end between words, and not behind a dash. Only the beginning of a long one is in view. */
+const unbroken = text => [
+  text.slice(0, 400).split(/(\S*-\S*)/).map((part, i) => i % 2 ? h('span', part) : part), text.slice(400)];
 
 export const commandBox = text => h('div.command',
   h('pre', { tabindex: -1 }, unbroken(text)),

@@ -5,7 +5,7 @@ import { nothing } from './marks.js';
 import { commandBox } from './prose.js';
 
 const ROWS_MAX = 200;
-const COLUMNS_MAX = 6;
+const COLUMNS_MAX = 10;
 
 /** Whether a change has answered with something that cannot be looked up later. */
 export const hasContent = result => ['word', 'invitations', 'exit_code'].some(key => key in (result ?? {}));
@@ -26,20 +26,27 @@ export function resultView(result) {
   return items ? table(items, result.truncated) : output(JSON.stringify(result, null, 2));
 }
 
+const titleOf = key => key.replace(/_(ms|bytes)$/, '').replaceAll('_', ' ');
+
+/** Empty for nothing, zero and false. */
 function cell(key, value) {
-  if (key.endsWith('_ms')) return value ? clock(value) : '';
-  return key.endsWith('bytes') && value != null ? size(value) : String(value ?? '');
+  if (!value) return '';
+  if (Array.isArray(value)) return value.map(one => cell(key, one)).join('; ');
+  if (value instanceof Object) {
+    return Object.entries(value).filter(([name, one]) => cell(name, one))
+      .map(([name, one]) => `${titleOf(name)} ${cell(name, one)}`).join(', ');
+  }
+  if (typeof value !== 'number') return String(value);
+  return key.endsWith('_ms') ? clock(value) : key.endsWith('bytes') ? size(value) : String(value);
 }
 
 function table(items, truncated) {
   if (!items.length) return nothing('There are none.');
-  const plain = value => Array.isArray(value) ? value.map(plain).join(', ')
-    : value instanceof Object ? Object.values(value).join(' ') : value;
-  const keys = Object.keys(items[0]).filter(key => items.some(item => plain(item[key]))).slice(0, COLUMNS_MAX);
+  const keys = Object.keys(items[0]).filter(key => items.some(item => cell(key, item[key]))).slice(0, COLUMNS_MAX);
   return [
     h('div.card.sideways', { tabindex: 0 }, h('table',
-      h('tr', keys.map(key => h('th', key.replace(/_(ms|bytes)$/, '')))),
-      items.slice(0, ROWS_MAX).map(item => h('tr', keys.map(key => h('td', cell(key, plain(item[key])))))))),
+      h('tr', keys.map(key => h('th', titleOf(key)))),
+      items.slice(0, ROWS_MAX).map(item => h('tr', keys.map(key => h('td', cell(key, item[key]))))))),
     (truncated || items.length > ROWS_MAX) && h('small', 'There are more. The command line shows all of them.'),
   ];
 }

@@ -40,7 +40,7 @@ const trash = deleted => card('Deleted VMs that can be taken back',
 function events() {
   const only = Object.hasOwn(FILTERS, here().query.only) ? here().query.only : '';
   const { value, failure } = asked('event list', { n: EVENTS_MAX, ...FILTERS[only][1] });
-  const lines = value ? linesOfEvents(value) : [];
+  const lines = value ? linesOfEvents(value, EVENTS_MAX) : [];
   const choices = Object.entries(FILTERS).map(([key, [title]]) =>
     h('button.plain.small', { 'aria-pressed': key === only, onclick: () => refine({ only: key }) }, title));
   return card('Events', choices,

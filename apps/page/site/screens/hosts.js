@@ -39,7 +39,7 @@ function inUse({ figures, cpus, memory_bytes }) {
   return [
     'cpu' in figures && cpus && `${Math.round(100 * figures.cpu / cpus)} % of ${count(cpus, 'CPU')}`,
     'host_memory_bytes' in figures && memory_bytes && sizeOf(figures.host_memory_bytes, memory_bytes),
-  ].filter(Boolean).join(', ');
+  ].filter(Boolean).map(text => h('p', text));
 }
 
 function hostCard(host, vmCount, used) {
@@ -53,7 +53,7 @@ function hostCard(host, vmCount, used) {
       given('vCPUs', 'vcpus', (part, whole) => `${part} of ${whole}`),
       given('Memory', 'memory_bytes', sizeOf),
       given('Disk', 'disk_bytes', sizeOf),
-      ['In use now', used && inUse(used) || h('span.quiet', 'not known')],
+      ['In use now', used ? inUse(used) : h('span.quiet', 'not known')],
       ['If it failed', ifItFailed && forecastText(ifItFailed)],
       ['Labels', labelTexts(host.labels).map(text => h('span.label', text))],
       ['Network', host.backends.includes('qemu') && host.network_reason && prose(host.network_reason)],

@@ -14,13 +14,14 @@ import { card, mark, meter, state } from '../parts/marks.js';
 import { prose } from '../parts/prose.js';
 import { taskList } from '../parts/tasks.js';
 
+const EVENTS_MAX = 200;
 const HOSTS_MAX = 8;
 const NEEDS_MAX = 12;
 
 export function overview() {
   const all = vms();
   const nodes = hosts();
-  const events = asked('event list', { n: 200 }).value;
+  const events = asked('event list', { n: EVENTS_MAX }).value;
   const underWay = tasks()?.filter(task => !task.part_of) ?? [];
   const open = needs(all, nodes);
   return {
@@ -33,7 +34,7 @@ export function overview() {
       underWay.length > 0 && card('Under way', null, taskList(underWay)),
       card('Hosts', h('a', { href: '#/hosts' }, 'All hosts'), hostTable(nodes)),
       events && card('Last events', h('a', { href: '#/activity' }, 'All activity'),
-        eventList(linesOfEvents(events).slice(0, 6))),
+        eventList(linesOfEvents(events, EVENTS_MAX).slice(0, 6))),
     ],
   };
 }
@@ -44,7 +45,8 @@ function headline(all, open) {
     const tone = open.every(({ state: word }) => word === 'pending') ? 'warn' : 'bad';
     return h('h1', mark(tone, 'alarm', `${count(open.length, 'thing needs', 'things need')} you`));
   }
-  if (all.length) return h('h1', mark('good', 'fine', 'Everything is all right'));
+  const hasReserve = status()?.one_host?.ok !== false;
+  if (all.length) return h('h1', mark('good', 'fine', hasReserve ? 'Everything is all right' : 'Nothing is wrong now'));
   return [h('h1', mark('good', 'fine', 'Ready for the first VM')), changeButton('Create one', () => openCreate())];
 }
 

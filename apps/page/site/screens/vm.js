@@ -82,7 +82,8 @@ function lastOutput(vm) {
 /** The stream knows who did it. What has left the stream, the VM itself still knows. */
 function history(vm) {
   const answer = asked('event list', { vm: vm.name, tenant: vm.tenant, n: HISTORY_MAX }).value;
-  const lines = answer?.events.length ? linesOfEvents(answer) : (vm.events ?? []).toReversed().map(event => [event]);
+  const own = (vm.events ?? []).toReversed().map(event => ({ events: [event] }));
+  const lines = answer?.events.length ? linesOfEvents(answer, HISTORY_MAX) : own;
   return answer && lines.length > 0 && card('History', null, eventList(lines.slice(0, HISTORY_MAX), { named: false }));
 }
 
