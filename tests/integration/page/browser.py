@@ -1,0 +1,130 @@
+"""A real Chromium, driven as a person would: by what is written on the page, with mouse and keys.
+
+WebDriver is JSON over HTTP, so the standard library does. Each step waits until it can be done.
+"""
+import base64
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import urllib.error
+import urllib.request
+
+from harness import PATIENCE, eventually, fetch, free_port
+
+ENTER, ESCAPE, DOWN, END, BACKSPACE, CONTROL = "\ue007", "\ue00c", "\ue015", "\ue010", "\ue003", "\ue009"
+FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+         "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
+         "--disable-lcd-text"]
+# What is in front: an open dialog, or else the page.
+FIND = """
+    const [selector, text] = arguments, front = document.querySelector('dialog[open]') ?? document;
+    const says = e => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText).split('\\n')[0].trim();
+    return [...front.querySelectorAll(selector)].find(e => e.checkVisibility() && !e.disabled && says(e) === text);
+"""
+
+
+class Refused(AssertionError):
+    """The browser could not do a step."""
+
+
+class Browser:
+    def __init__(self, folder):
+        address = f"127.0.0.1:{free_port()}"
+        self.driver = subprocess.Popen(
+            ["chromedriver", "--port=" + address.split(":")[1]], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+            env={**os.environ, "HOME": str(folder), "XDG_CONFIG_HOME": str(folder), "XDG_CACHE_HOME": str(folder)},
+            start_new_session=True)
+        self.url = f"http://{address}"
+        flags = [*FLAGS, f"--user-data-dir={folder}/profile"] + ["--no-sandbox"] * (os.geteuid() == 0)
+        wanted = {"goog:chromeOptions": {"args": flags, "binary": shutil.which("chromium")},
+                  "goog:loggingPrefs": {"browser": "ALL"}, "acceptInsecureCerts": True}
+        try:
+            eventually("chromedriver answers", lambda: fetch(address, "/status")[0] == 200)
+            self.url += "/session/" + self.call("/session", {"capabilities": {"alwaysMatch": wanted}})["sessionId"]
+        except BaseException:
+            self.end()
+            raise
+
+    def end(self):
+        os.killpg(self.driver.pid, signal.SIGKILL)
+        self.driver.wait()
+
+    def call(self, path, body=None):
+        data = None if body is None else json.dumps(body).encode()
+        request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"})
+        try:
+            with urllib.request.urlopen(request, timeout=2 * PATIENCE) as answer:
+                return json.load(answer)["value"]
+        except urllib.error.HTTPError as error:
+            with error:
+                raise Refused(json.load(error)["value"]["message"]) from None
+
+    def devtools(self, command, **values):
+        return self.call("/goog/cdp/execute", {"cmd": command, "params": values})
+
+    def run(self, script, *values):
+        return self.call("/execute/sync", {"script": script, "args": values})
+
+    def screen(self, width, height, dark=False):
+        self.width = width
+        self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
+                      mobile=width < 600)
+        self.devtools("Emulation.setEmulatedMedia", features=[
+            {"name": "prefers-color-scheme", "value": "dark" if dark else "light"},
+            {"name": "prefers-reduced-motion", "value": "reduce"}])
+
+    def go(self, url):
+        self.call("/url", {"url": url})
+
+    def text(self, selector="body"):
+        """What the elements say, with one blank for each gap."""
+        texts = self.run("return [...document.querySelectorAll(arguments[0])].map(e => e.innerText)", selector)
+        return " ".join(" ".join(texts).split())
+
+    def count(self, selector):
+        return self.run("return document.querySelectorAll(arguments[0]).length", selector)
+
+    def sees(self, pattern, selector="body"):
+        return eventually(lambda: f"{selector} says {pattern!r}, not {self.text(selector)!r}",
+                          lambda: re.search(pattern, self.text(selector)))
+
+    def find(self, selector, text):
+        element = eventually(lambda: f"{text!r} can be used; the page says {self.text()!r}",
+                             lambda: self.run(FIND, selector, text))
+        return "/element/" + next(iter(element.values()))
+
+    def click(self, text, selector="a, button, summary, input"):
+        def clicked():
+            try:
+                return self.call(self.find(selector, text) + "/click", {}) is None
+            except Refused as refused:  # news lie over it for a moment, or it was just drawn anew
+                if not re.search("click intercepted|stale element", str(refused)):
+                    raise
+                return False
+
+        eventually(f"{text!r} takes a click", clicked)
+
+    def fill(self, label, text):
+        """Types over what is in a field."""
+        self.call(self.find("input, textarea, select", label) + "/value", {"text": CONTROL + "a" + CONTROL + text})
+
+    def fits(self):
+        """Whether nothing sticks out at the side."""
+        return self.run("return document.documentElement.scrollWidth <= arguments[0]", self.width)
+
+    def keys(self, text, holding=None):
+        steps = [{"type": kind, "value": key} for key in text for kind in ("keyDown", "keyUp")]
+        if holding:
+            steps = [{"type": "keyDown", "value": holding}, *steps, {"type": "keyUp", "value": holding}]
+        self.call("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": steps}]})
+
+    def picture(self, path):
+        path.write_bytes(base64.b64decode(self.call("/screenshot")))
+
+    def complaints(self):
+        """What has gone wrong in the page since the last call. A request that fails is not the page's fault."""
+        return [entry["message"] for entry in self.call("/se/log", {"type": "browser"})
+                if entry["level"] == "SEVERE" and entry["source"] != "network"]

@@ -1,0 +1,62 @@
+"""The cluster of a small shop, for the page to show: three hosts with TLS, a dozen VMs, an admin and a viewer."""
+import json
+import os
+import shlex
+
+from certificates import Certificates
+from harness import Cluster, eventually, run
+
+VMS = [
+    *(f"web-{n} --vcpus 2 --memory 1G --label app=shop --label env=prod --command 'sh -i +m' "
+      f"--stop-timeout 1 --env 'PS1=\x1b[32mweb-{n}\x1b[m$ '" for n in (1, 2, 3)),
+    *(f"api-{n} --vcpus 2 --memory 2G --label app=shop --label env=prod" for n in (1, 2)),
+    *(f"ci-runner-{n} --vcpus 2 --memory 2G --label team=build" for n in (1, 2, 10)),
+    "db --vcpus 4 --memory 4G --label app=shop --label env=prod",
+    "grafana --memory 512M --label team=platform",
+    "mail --memory 1G --label team=office",
+    "staging --memory 2G --label app=shop --label env=staging --stopped",
+]
+
+
+class Scene:
+    """`PAGE_DIR` in the environment names a folder with the page's files, to try them without a build."""
+
+    def __init__(self, folder):
+        self.certs = Certificates(folder / "certs", 1, 2, 3, 4)
+        files = ["--page-dir", os.environ["PAGE_DIR"]] if "PAGE_DIR" in os.environ else []
+        self.nodes = Cluster(folder, ["--backend", "process", "--http", "127.0.0.1:0", "--vcpus", "24", *files])
+        self.nodes.client_env = self.certs.env("node-1")
+
+    def start(self):
+        for _ in range(3):
+            self.add_host()
+        self.nodes.wait_ready().wait_voters()
+        eventually("the cluster knows rights", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        self.tokens = {}
+        for name, role in (("alice", "admin"), ("bob", "viewer")):
+            self.nodes.ok("access", "grant", name, role, "--tenant", "*")
+            self.tokens[name] = self.nodes.ok("token", "create", name)["word"]
+        for vm in VMS:
+            self.shell("blixard vm create " + vm)
+
+    def add_host(self, *flags):
+        n = len(self.nodes.nodes) + 1
+        return self.nodes.add("--name", f"host-{n}", "--memory", "16G", *self.certs.flags(f"node-{n}"), *flags)
+
+    def shell(self, line):
+        """As Alice would type it. Returns the result."""
+        _, *words = shlex.split(line)
+        env = {"BLIXARD_TOKEN": self.tokens["alice"], "BLIXARD_CONNECT": self.nodes[0].address}
+        code, out, err = run("ctl", "-o", "json", *words, env=env)
+        if code != 0:
+            raise AssertionError(f"{line}: exit {code}, {out}{err}")
+        return json.loads(out)["result"]
+
+    def many(self, lines):
+        code, out, err = run("ctl", "--jsonl", "--connect", self.nodes[0].address, stdin="\n".join(lines) + "\n",
+                             env={"BLIXARD_TOKEN": self.tokens["alice"]})
+        if code != 0 or out.count('"op":"ok"') != len(lines):
+            raise AssertionError(f"exit {code}, {out[-500:]}{err}")
+
+    def vm(self, name):
+        return self.nodes.ok("vm", "show", name)
