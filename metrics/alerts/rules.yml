@@ -221,7 +221,8 @@ groups:
           summary: "{{ $labels.mountpoint }} in VM {{ $labels.tenant }}/{{ $labels.vm }} is {{ $value | humanizePercentage }} full"
           description: >-
             `blixard vm figures NAME --tenant T` shows how fast it has grown. Delete files in the guest, or make the
-            disk larger (`blixard disk set`) and then the file system on it.
+            disk larger and then the file system on it: `blixard vm set NAME --disk SIZE` for its own disk, and
+            `blixard disk set DISK --size SIZE` for an attached one.
       - alert: BlixardVmLacksCopy
         expr: >-
           max by (cluster, tenant, vm) (max_over_time(blixard_vm_disk_copies_in_sync[5m])) < min by (cluster, tenant, vm) (min_over_time(blixard_vm_disk_copies_wanted[5m])) unless on (cluster) max by (cluster) (sum by (cluster, instance) (blixard_cluster_nodes{state!="left"})) == 1
