@@ -51,6 +51,11 @@ class Takeover(Case):
         eventually("it is adopted", lambda: "(db): adopted" in node.log())
         self.assertEqual(self.runs(cluster)["pid"], before["pid"])
 
+        def figures():
+            return cluster.ok("vm", "figures", "db")["figures"]
+        eventually("it is measured", lambda: "cpu" in figures())
+        self.assertNotIn("guest_memory_bytes", figures(), "its QEMU has no balloon")
+
         cluster.ok("vm", "restart", "db")
         eventually("another QEMU", lambda: self.runs(cluster)["pid"] != before["pid"], BOOT_SECONDS)
         [new] = node.data.glob("disks/*/data")
