@@ -143,8 +143,7 @@ std::string overview() {
   std::string out =
       "A command is a noun, a verb, a name and flags. More: help vm, help vm create\n";
   for (const auto& [noun, verbs] : rows) out += row(noun, verbs, 10);
-  return out + "To begin: vm create web, then wait vm web, then vm logs web\n" +
-         "Every command takes -o table|json, and --timeout S for how long to wait [10]\n";
+  return out + "To begin: vm create web, wait vm web, vm logs web. All take -o json, --timeout S\n";
 }
 
 }  // namespace
