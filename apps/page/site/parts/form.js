@@ -14,6 +14,8 @@ import { hasContent, resultView } from './result.js';
 import { linesOf, sayDone, sayFailed, sendAll } from './run.js';
 
 const FIRST_MAX = 6;
+/** These are answered when their work begins. */
+const GO_ON = ['vm move', 'disk verify', 'node drain'];
 
 /**
  * @typedef {object} Options
@@ -65,7 +67,7 @@ async function submit(form) {
     } else {
       form.close();
       if (form.done) form.done(result, line, requests[0]);
-      else sayDone('Done', line);
+      else sayDone(GO_ON.includes(command.name) ? 'Begun' : 'Done', line);
     }
   } catch (failure) {
     form.failure = failure;

@@ -64,7 +64,7 @@ const thing = (key, name, details, items) =>
 function comparison(vm) {
   const found = vm.disks.some(disk => disk.copies.length > 1) &&
     asked('disk show', reference({ tenant: vm.tenant, name: vm.disks[0].name || vm.name }, 'disk')).value?.verified;
-  return found && nothing(found.ok ? `The copies were compared ${clock(found.time_ms)}.`
+  return found && nothing(found.ok ? `Last compared: ${clock(found.time_ms)}`
     : mark('bad', 'alarm', 'The copies differ or cannot be read.'));
 }
 
@@ -81,5 +81,6 @@ function snapshots(vm) {
   return own && vm.disks.length > 0 && card('Snapshots',
     changeButton('Take one', () => takeSnapshot(vm), 'plain small'),
     !own.length ? nothing('It has none.') : h('ul.things', own.map(snapshot =>
-      thing(snapshot.name, snapshot.name, h('p', h('time', clock(snapshot.created_ms))), forSnapshot(vm, snapshot)))));
+      thing(snapshot.name, snapshot.name.split('@').at(-1), h('p', h('time', clock(snapshot.created_ms))),
+        forSnapshot(vm, snapshot)))));
 }
