@@ -20,9 +20,9 @@ MIB = 1 << 20
 NOT_FOUND = 3
 BOOT_SECONDS = 180
 # Its memory and its work are those of a child.
-WORKS = f"""sh -c '{sys.executable} -c "import time
-held = bytes(range(256)) * 200000
-while True: time.sleep(0.05), sum(range(200000))"; true'"""
+WORKS = f"""sh -c '{sys.executable} -c "import os, time
+held, parent = bytes(range(256)) * 200000, os.getppid()
+while os.getppid() == parent: time.sleep(0.05), sum(range(200000))"; true'"""
 
 
 class Tenants(tls_test.TlsCase):
