@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "messages/cluster.pb.h"
+
 namespace blixard::words {
 namespace {
 
@@ -267,6 +269,34 @@ TEST(words, about_health_name_what_has_failed) {
   for (const auto& [why, text] : about_health()) EXPECT_EQ(say(why), text);
 }
 
+std::vector<std::pair<reason, std::string>> about_tasks() {
+  const auto of_drain = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
+  return {
+      {because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
+       "shop/db waits for its turn"},
+      {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}), "disk shop/data has a copy on the node"},
+      {make(reason::IS_MOVING, {2}), "moves to node 2"},
+      {make(reason::IS_BOUND, {0}), "is pinned to the node"},
+      {make(reason::FITS_NOWHERE), "fits on no other node"},
+      {make(reason::HAS_ITS_TURN), "waits for its turn"},
+      {make(reason::LACKS_COPY, {2}), "node 2 has only part of the disk"},
+      {make(reason::IS_ENDING, {2}), "shuts down on node 2"},
+      {make(reason::COPY_IS_HERE, {0}), "has a copy of its disk on the node"},
+      {make(reason::DOES_NOT_RUN), "the VM does not run; this goes on when it does"},
+      {of_drain(reason::TASK_BEGUN), "drain node 2 has begun"},
+      {of_drain(reason::TASK_DONE), "drain node 2 is done"},
+      {because(of_drain(reason::TASK_FAILED), said("so")), "drain node 2 has failed: so"},
+      {of_drain(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
+      {of_drain(reason::TASK_TO_STOP), "drain node 2 is told to stop"},
+      {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was started again"},
+      {make(reason::MOVE_CANCELLED, {2}), "its move was cancelled: it stays on node 2"},
+      {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
+}
+
+TEST(words, about_tasks_say_what_they_wait_for_and_how_they_have_ended) {
+  for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
@@ -280,6 +310,7 @@ TEST(words, there_are_some_for_every_code) {
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
   for (const auto& [why, text] : about_health()) known.insert(why.code());
+  for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i)
     EXPECT_TRUE(known.contains(codes->value(i)->number()))
