@@ -27,13 +27,18 @@ bool about_vm(const Part& part, pb::Why::Code what, std::string_view detail, pb:
   return true;
 }
 
+/// Its arguments may be secrets, also where a whole line was given as one word, or a variable
+/// first.
+std::string_view program_of(std::string_view word) {
+  return word.substr(0, word.find_first_of(" \t\n="));
+}
+
 bool describe_read(const pb::Query& q, pb::Event& note) {
   if (!q.console_write().data().empty())
     return about_vm(q.console_write(), pb::Why::TYPED_ON_CONSOLE, {}, note);
-  // Its arguments may be secrets.
   if (const auto& exec = q.guest_exec();
       !exec.argv().empty() && exec.step() == pb::GuestExec::START)
-    return about_vm(exec, pb::Why::RAN_IN_GUEST, exec.argv(0), note);
+    return about_vm(exec, pb::Why::RAN_IN_GUEST, program_of(exec.argv(0)), note);
   if (const auto& file = q.guest_file(); q.has_guest_file())
     return about_vm(file, file.read_bytes() != 0 ? pb::Why::READ_IN_GUEST : pb::Why::WROTE_IN_GUEST,
                     file.path(), note);
@@ -51,10 +56,31 @@ bool describe_read(const pb::Query& q, pb::Event& note) {
   return true;
 }
 
+/// As the command that would have ended the job.
+bool describe_job(const pb::Query& q, pb::Event& note) {
+  const auto about = [&](const char* noun, std::string_view tenant, std::string_view name) {
+    note.set_noun(noun);
+    if (tenant != "*") note.set_tenant(words::bounded(tenant, noted_name_max_bytes));
+    note.set_name(words::bounded(name, noted_name_max_bytes));
+    *note.mutable_why() = words::make_reason(pb::Why::COMMAND, {pb::Command::kImageAdd});
+    return true;
+  };
+  const auto& job = q.job_start();
+  if (job.has_snapshot()) {
+    about("snapshot", tenant_or_default(job.snapshot().tenant()), job.snapshot().name());
+    note.mutable_why()->add_n(1);
+    note.mutable_why()->add_names(words::bounded(job.snapshot().vm(), noted_name_max_bytes));
+    return true;
+  }
+  if (job.has_image()) return about("image", job.image().tenant(), job.image().name());
+  const auto& purpose = q.upload().purpose();
+  return q.upload().has_purpose() && about("image", purpose.tenant(), purpose.name());
+}
+
 }  // namespace
 
 bool describe(const pb::Query& q, node_id node, pb::Event& note) {
-  if (!describe_read(q, note)) return false;
+  if (!describe_read(q, note) && !describe_job(q, note)) return false;
   note.set_node(node.value());
   *note.mutable_who() = q.who();
   return true;

@@ -57,6 +57,7 @@ void state_reader::note_read(const origin& from, const pb::Query& q, const frame
   pb::Event note;
   if (!describe(q, facts_.self, note)) return;
   if (refusal == errc::ok) {
+    if (note.why().code() == pb::Why::COMMAND) return;  // a job, whose task has its events
     const auto vm = note.noun() == words::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
     const bool is_left_to_peer = q.has_backup() && from.peer && frame->header().target == from.peer;
     if (is_left_to_peer ||

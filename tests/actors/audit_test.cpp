@@ -46,6 +46,9 @@ TEST(audit, reads_that_matter_have_a_note_without_what_was_typed_or_passed) {
   EXPECT_EQ(note_for("console_write { name: 'db' data: 'hush' }"), "db code: TYPED_ON_CONSOLE");
   EXPECT_EQ(note_for("guest_exec { name: 'db' argv: 'login' argv: 'hush' }"),
             "db code: RAN_IN_GUEST names: \"login\"");
+  for (const std::string line : {"login -p hush", "login=hush"})
+    EXPECT_EQ(note_for("guest_exec { name: 'db' argv: '" + line + "' }"),
+              "db code: RAN_IN_GUEST names: \"login\"");
   EXPECT_EQ(note_for("guest_file { name: 'db' path: '/a' data: 'hush' }"),
             "db code: WROTE_IN_GUEST names: \"/a\"");
   EXPECT_EQ(note_for("guest_file { name: 'db' path: '/a' read_bytes: 9 }"),
@@ -56,6 +59,14 @@ TEST(audit, reads_that_matter_have_a_note_without_what_was_typed_or_passed) {
   EXPECT_EQ(note_for(of_image + " who { node: 3 }"), "");
   EXPECT_EQ(note_for("console_read { name: 'db' }"), "");
   EXPECT_EQ(note_for("vm_list {}"), "");
+}
+
+TEST(audit, a_job_has_the_note_of_its_command_for_when_it_is_refused) {
+  const auto adds = " code: COMMAND n: " + std::to_string(pb::Command::kImageAdd);
+  EXPECT_EQ(note_for("job_start { image { name: 'i' url: 'https://a:hush@b/' } }"), "i" + adds);
+  EXPECT_EQ(note_for("upload { data: 'hush' purpose { name: 'i' } }"), "i" + adds);
+  EXPECT_EQ(note_for("job_start { snapshot { vm: 'db' name: 's' } }"),
+            "s" + adds + " n: 1 names: \"db\"");
 }
 
 TEST(audit, a_note_comes_once_an_hour_for_each_name_and_object_and_a_refusal_for_each_name) {

@@ -55,6 +55,9 @@ class Events(TlsCase):
         self.assertEqual([e["who"] for e in self.comes("--kind cluster.backup")], ["carol"])
         self.assertEqual([e["text"] for e in self.comes("--kind node.remove --by alice")],
                          ["node 3: refused to remove it: not allowed"])
+        bob.fails(NOT_ALLOWED, "snapshot create web@before --tenant shop")
+        self.assertEqual([(e["who"], e["tenant"], e["text"]) for e in self.comes("--kind snapshot")],
+                         [("bob", "shop", "snapshot shop/web@before: refused to take it of VM web: not allowed")])
 
         # A script waits for what it has not seen.
         place = alice.ok("event list")["next"]
