@@ -98,10 +98,12 @@ class recorder {
   }
 
  private:
-  /// The same for all events of the entry.
+  /// The same for all events of the entry. `who` comes last.
   void write_head() {
+    event_.keep(0);
     event_.number(pb::Event::kIndexFieldNumber, t_.applied.value());
     event_.number(pb::Event::kTimeMsFieldNumber, static_cast<std::uint64_t>(t_.time_ms));
+    nameless_bytes_ = event_.encoded().size();
     few_fields who;
     who.text(pb::Who::kNameFieldNumber, t_.who.name());
     who.number(pb::Who::kNodeFieldNumber, t_.who.node());
@@ -111,16 +113,28 @@ class recorder {
     head_bytes_ = event_.encoded().size();
   }
 
+  /// Of what a command brings about where its client has no role, such as another tenant's VM that
+  /// has to leave a full trash. That is the cluster's doing, and everybody sees his own events.
+  void add_outcome(const event_about& what, const reason& why, std::uint32_t error = 0,
+                   std::uint32_t times = 0) {
+    const bool is_asked_for = !t_.is_judged || t_.scratch.has_event_note() ||
+                              why.code() == reason::COMMAND ||
+                              t_.of_asker.sees(what.tenant.empty() ? everywhere : what.tenant);
+    add(what, why, error, times, is_asked_for);
+  }
+
   /// `why`: a reason, or an encoded one.
   template <class Why>
   void add(const event_about& what, const Why& why, std::uint32_t error = 0,
-           std::uint32_t times = 0) {
+           std::uint32_t times = 0, bool has_who = true) {
     if (count_ >= room_) {
       ++more_;
       return;
     }
-    if (count_++ == 0) write_head();
-    event_.keep(head_bytes_);
+    ++count_;
+    if (head_bytes_ == 0) write_head();
+    event_.keep(has_who ? head_bytes_ : nameless_bytes_);
+    if (!has_who) head_bytes_ = 0;  // what follows overwrites it
     event_.text(pb::Event::kNounFieldNumber, what.noun);
     event_.text(pb::Event::kTenantFieldNumber, what.tenant);
     event_.text(pb::Event::kNameFieldNumber, what.name);
@@ -134,7 +148,7 @@ class recorder {
   }
 
   void add(const pb::Event& e) {
-    add({e.noun(), e.tenant(), e.name(), e.node()}, e.why(), e.error());
+    add_outcome({e.noun(), e.tenant(), e.name(), e.node()}, e.why(), e.error());
   }
 
   [[nodiscard]] bool is_told_by_another(const command_gist& gist) const {
@@ -172,7 +186,7 @@ class recorder {
   }
 
   void add_node(const pb::Node* before, const pb::Node& now) {
-    const auto tell = [&](const reason& why) { add({"node", {}, {}, now.id()}, why); };
+    const auto tell = [&](const reason& why) { add_outcome({"node", {}, {}, now.id()}, why); };
     const auto with = [](reason::Code code, const std::string& text) {
       return make_reason(code, {}, {text});
     };
@@ -196,13 +210,13 @@ class recorder {
     const auto& vm = now != nullptr ? *now : *before;
     const auto node = vm.node() != 0 || before == nullptr ? vm.node() : before->node();
     const event_about about{"vm", vm.spec().tenant(), vm.spec().name(), node};
-    if (now == nullptr) return add(about, make_reason(reason::VM_IS_GONE));
+    if (now == nullptr) return add_outcome(about, make_reason(reason::VM_IS_GONE));
     const int fresh = events_at(now, t_.applied) - events_at(before, t_.applied);
     for (int i = vm.events_size() - fresh; i < vm.events_size(); ++i) {
       const auto& event = vm.events(i);
       // What a node sees again and again: the 1st, 2nd, 4th, 8th time.
       if (event.has_why() && (event.times() == 0 || std::has_single_bit(event.times())))
-        add(about, event.why(), 0, event.times());
+        add_outcome(about, event.why(), 0, event.times());
     }
   }
 
@@ -210,7 +224,8 @@ class recorder {
   const replacements& replaced_;
   event_table& table_;
   few_fields event_;
-  std::size_t head_bytes_ = 0;
+  std::size_t head_bytes_ = 0;      // 0: it has yet to be written
+  std::size_t nameless_bytes_ = 0;  // of the head before its `who`
   std::size_t count_ = 0;
   std::size_t room_ = events_of_an_entry_max - 1;
   std::uint64_t more_ = 0;

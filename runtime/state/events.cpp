@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "runtime/base/planted_rights.hpp"
+#include "runtime/base/suggest.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/pieces.hpp"
@@ -190,6 +191,20 @@ class event_listing final : public pieces {
   bool is_truncated_ = false;
 };
 
+/// A mistyped kind would match nothing, as if nothing of that kind had happened.
+void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j) {
+  static const auto known = words::known_kinds();
+  needs::any_role(t, q, j);
+  for (const auto& kind : q.event_list().kinds()) {
+    if (std::ranges::binary_search(known, kind)) continue;
+    const auto typed = bounded(kind, limits::name_max_bytes);
+    const auto near = did_you_mean(typed, known);
+    return j.refuse(
+        make_error(errc::invalid_argument, "no event is of the kind " + quote(typed),
+                   near.empty() ? "`event list --wide` shows the kind of each event" : near));
+  }
+}
+
 std::unique_ptr<listing> list_events(const machine::tables& t, const pb::Query& query,
                                      const list_options& options) {
   return std::make_unique<event_listing>(t, query, options.of_asker);
@@ -216,7 +231,7 @@ const noun& event_noun() {
       .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, room::not_needed,
                     needs::a_node, run<&c::event_note, take_note>}},
       .queries = {{.field = pb::Query::kEventListFieldNumber,
-                   .needs = needs::any_role,
+                   .needs = needs_to_list_events,
                    .list = list_events}}};
   return events;
 }

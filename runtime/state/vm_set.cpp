@@ -14,13 +14,18 @@
 // restart (Vm.outgrown).
 #include "runtime/state/vm_set.hpp"
 
+#include <google/protobuf/util/message_differencer.h>
+
 #include <algorithm>
+#include <cstdint>
 #include <utility>
+#include <vector>
 
 #include "messages/vm_copies.hpp"
 #include "messages/vm_next.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/events.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
@@ -100,6 +105,35 @@ void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
   later.set_set_index(old.next().set_index());
   if (!same_bytes(later, old.next())) later.set_set_index(applied.value());
   *next.mutable_next() = std::move(later);
+}
+
+/// 0: that field is no number.
+std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* field) {
+  using type = google::protobuf::FieldDescriptor;
+  if (field->is_repeated()) return 0;
+  if (field->type() == type::TYPE_UINT32) return spec::GetReflection()->GetUInt32(s, field);
+  return field->type() == type::TYPE_UINT64 ? spec::GetReflection()->GetUInt64(s, field) : 0;
+}
+
+/// CHANGED: each field that differs, what it was and what it is. Only numbers are told, since
+/// variables, command lines and first-boot settings may have secrets.
+reason change_between(pb::Vm old, pb::Vm next) {
+  take_next(old);
+  take_next(next);
+  std::vector<const google::protobuf::FieldDescriptor*> differing;
+  google::protobuf::util::MessageDifferencer compare;
+  for (int i = 0; i < spec::descriptor()->field_count(); ++i)
+    if (const auto* field = spec::descriptor()->field(i);
+        !compare.CompareWithFields(old.spec(), next.spec(), {field}, {field}))
+      differing.push_back(field);
+  std::ranges::sort(differing, {}, [](const auto* field) { return field->number(); });
+  auto out = make_reason(reason::CHANGED);
+  for (const auto* field : differing) {
+    out.add_n(static_cast<std::uint64_t>(field->number()));
+    out.add_n(number_in(old.spec(), field));
+    out.add_n(number_in(next.spec(), field));
+  }
+  return out;
 }
 
 /// It stands against a node whoever else is there.
@@ -348,7 +382,8 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   note_what_waits(*old, next);
   forget_other_health(*old, next, now());
   if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
-    note(next, now(), reason::CHANGED);
+    note(next, now(),
+         level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
 }

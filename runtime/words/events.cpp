@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <string_view>
 
 #include "messages/errc.hpp"
@@ -107,6 +108,8 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::DISK_AWAY, {"vm.lost_node"}},
     {reason::NODE_GAVE_UP, {"vm.given_up"}},
     {reason::NEVER_WELL, {"vm.unwell"}},
+    {reason::TOLD_TO_VERIFY, {"vm.verify_begun"}},
+    {reason::VERIFY_DUE, {"vm.verify_begun"}},
     {reason::TASK_TO_STOP, {"task.cancel"}},
     // Of the stream alone.
     {reason::VM_IS_GONE, {"vm.deleted", "deleted"}},
@@ -191,6 +194,52 @@ std::string settings_text(const reason& why) {
   const auto one = number_of(why, 0) == cmd::kQuotaSet ? quota_setting : cluster_setting;
   std::string out;
   for (int i = 2; i + 1 < why.n_size(); i += 2) out += " " + one(why.n(i), why.n(i + 1));
+  return out;
+}
+
+/// "memory from 1 GiB to 2 GiB", "labels". `field` is one of pb::VmSpec.
+std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t to) {
+  using s = pb::VmSpec;
+  const auto amounts = [&](const std::string& unit) {
+    return " from " + std::to_string(from) + unit + " to " + std::to_string(to) + unit;
+  };
+  const auto number = static_cast<int>(std::min<std::uint64_t>(field, INT32_MAX));
+  switch (number) {
+    case s::kMemoryBytesFieldNumber:
+      return "memory from " + size_text(from) + " to " + size_text(to);
+    case s::kStopTimeoutSecondsFieldNumber:
+      return "stop timeout" + amounts(" s");
+    case s::kCopyLagSecondsFieldNumber:
+      return "copy lag" + amounts(" s");
+    case s::kQemuFieldNumber:
+      return "boot settings";
+    case s::kProcessFieldNumber:
+      return "command or variables";
+    case s::kRestartFieldNumber:
+      return "restart policy";
+    case s::kFirstBootFieldNumber:
+      return "first-boot settings";
+    case s::kNicsFieldNumber:
+      return "networks";
+    case s::kPublishFieldNumber:
+      return "published ports";
+    case s::kAfterFieldNumber:
+      return "start order";
+    case s::kHealthFieldNumber:
+      return "health check";
+    default:
+      const auto* known = s::descriptor()->FindFieldByNumber(number);
+      auto name = known != nullptr ? known->name() : "setting " + std::to_string(field);
+      std::ranges::replace(name, '_', ' ');
+      return from == to ? name : name + amounts("");
+  }
+}
+
+/// Its numbers are in threes: the field, what it was, what it is. Below level 2 it has none.
+std::string changes_text(const reason& why) {
+  std::string out = "changed";
+  for (int i = 0; i + 2 < why.n_size(); i += 3)
+    out += (i == 0 ? " " : ", ") + change_text(why.n(i), why.n(i + 1), why.n(i + 2));
   return out;
 }
 
@@ -285,6 +334,8 @@ std::string of_event(const voice& v, const reason& why) {
     case reason::COMMAND:
       return is != nullptr ? filled_in(is->done, why)
                            : "`" + command_name(why, ' ') + "` was carried out";
+    case reason::CHANGED:
+      return changes_text(why);
     case reason::LACKS_ROLE:
       return lack_text(why);
     case reason::MORE_EVENTS:
@@ -324,6 +375,21 @@ std::string kind_of(const pb::Event& event) {
     if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
   if (code.starts_with(event.noun() + "_")) code.erase(0, event.noun().size() + 1);
   return event.noun() + "." + code;
+}
+
+std::vector<std::string> known_kinds() {
+  std::set<std::string> all{"events.gap"};
+  for (const auto& row : command_rows) all.emplace(row.is.kind);
+  const auto& codes = *reason::Code_descriptor();
+  for (int i = 0; i < codes.value_count(); ++i) {
+    pb::Event event;
+    event.set_noun(codes.value(i)->name().starts_with("TASK_") ? "task" : "vm");
+    event.mutable_why()->set_code(static_cast<reason::Code>(codes.value(i)->number()));
+    if (event.why().code() != reason::COMMAND) all.insert(kind_of(event));
+  }
+  for (const auto& kind : std::vector(all.begin(), all.end()))
+    all.insert(kind.substr(0, kind.find('.')));
+  return {all.begin(), all.end()};
 }
 
 void put_words(pb::Event& event, const namer& names) {

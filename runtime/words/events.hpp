@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/words/fixes.hpp"
@@ -26,6 +27,8 @@ inline constexpr std::string_view the_cluster = "cluster";
 inline constexpr std::uint64_t no_limit = UINT64_MAX;
 
 [[nodiscard]] std::string kind_of(const pb::Event& event);
+/// Each kind that this program can give, and their first words. Sorted.
+[[nodiscard]] std::vector<std::string> known_kinds();
 /// Fills in `kind` and `text`.
 void put_words(pb::Event& event, const namer& names = {});
 /// As a VM's history has it, too. `times`: pb::VmEvent.times.

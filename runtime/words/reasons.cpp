@@ -270,8 +270,6 @@ std::string of_command(const voice& v, const reason& why) {
       return "told to be deleted";
     case reason::TOLD_TO_MOVE:
       return "told to move to " + v.node(number_of(why, 0));
-    case reason::CHANGED:
-      return "changed";
     case reason::GOT_BACK:
       return "resumes where it was: " + v.node(number_of(why, 0)) + " is back";
     case reason::GOES_BACK:

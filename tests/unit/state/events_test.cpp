@@ -209,6 +209,27 @@ TEST_F(events, have_no_secret_and_no_escape_of_a_command) {
   EXPECT_THAT(got.SerializeAsString(), Not(HasSubstr("hush")));
 }
 
+TEST_F(events, of_vm_set_say_what_has_changed_and_no_secret) {
+  does("",
+       "vm_create { spec { name: 'web' backend: BACKEND_PROCESS vcpus: 1 memory_bytes: 1073741824 "
+       "process { argv: 'true' } } decision { node: 1 } }");
+  f.observe("web", pb::PHASE_RUNNING);
+  (void)news();
+  const auto set = [&](const std::string& text) {
+    EXPECT_EQ(does("alice", "vm_set { name: 'web' " + text + " }").message(), "");
+    return news();
+  };
+  EXPECT_THAT(
+      set("fields: [5, 4] spec { vcpus: 2 memory_bytes: 2147483648 }"),
+      ElementsAre("alice vm.set web: changed vcpus from 1 to 2, memory from 1 GiB to 2 GiB"));
+  EXPECT_THAT(set("spec { process { env { key: 'A' value: 'hush' } } }"),
+              ElementsAre("alice vm.set web: changed command or variables"));
+  EXPECT_THAT(set("fields: [4, 10] spec { vcpus: 2 labels { key: 'a' value: 'hush' } }"),
+              ElementsAre("alice vm.set web: changed labels"))
+      << "not what is as it was, nor what has been waiting for its next start";
+  EXPECT_THAT(list("").SerializeAsString(), Not(HasSubstr("hush")));
+}
+
 TEST_F(events, keys_have_none) {
   f.put("k", "v");
   f.cas("k", "v", "w");
@@ -296,6 +317,20 @@ TEST_F(events, are_seen_by_viewers_of_their_tenant_and_by_who_caused_them) {
   EXPECT_EQ(f.sm.refusal_of(q)->code, errc::permission_denied);
 }
 
+TEST_F(events, that_a_command_brings_about_elsewhere_are_not_those_of_its_client) {
+  lock();
+  const auto begun = does("carol",
+                          "task_begin { task { kind: IMAGE tenant: 'crm' name: 'plans' node: 1 "
+                          "incarnation: 1 } }");
+  ASSERT_EQ(begun.message(), "");
+  const auto from = "after: " + std::to_string(f.sm.applied_index().value());
+  does("alice", "image_add { node: 1 task: " + std::to_string(begun.tasks().items(0).id()) +
+                    " image { name: 'i' tenant: 'shop' files { disk_bytes: 1 format: 'raw' "
+                    "hash: '0123456789abcdef0123456789abcdef' } } }");
+  EXPECT_THAT(told(list(from, "alice")), ElementsAre("alice image.add image i: added"));
+  EXPECT_THAT(told(list(from, "carol")), ElementsAre(StartsWith("task.done ")));
+}
+
 TEST_F(events, are_filtered) {
   lock();
   f.clock_ms = 7000;
@@ -312,6 +347,13 @@ TEST_F(events, are_filtered) {
   EXPECT_EQ(list("kinds: 'vm.create' kinds: 'node'").items_size(), 2);
   EXPECT_EQ(list("failed: true").items_size(), 1);
   EXPECT_EQ(list("since_ms: 7000").items_size(), 2);
+}
+
+TEST_F(events, a_mistyped_kind_is_refused) {
+  const auto why = f.sm.refusal_of(written<pb::Query>("event_list { kinds: ['vm', 'vm.delte'] }"));
+  ASSERT_TRUE(why);
+  EXPECT_EQ(why->message, "no event is of the kind 'vm.delte'");
+  EXPECT_EQ(why->hint, "did you mean vm.delete?");
 }
 
 TEST_F(events, come_in_pages_that_end_with_an_entry_and_leave_nothing_out) {

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <string>
 
 namespace blixard::words {
@@ -35,6 +36,15 @@ TEST(event_words, a_kind_is_the_noun_and_the_name_of_the_code_unless_a_command_n
   EXPECT_EQ(event_of("vm", make_reason(reason::UNWELL)).kind(), "vm.unwell");
   EXPECT_EQ(event_of("vm", make_reason(reason::COPY_OUT)).kind(), "vm.copy_out");
   EXPECT_EQ(event_of("task", make_reason(reason::TASK_DONE)).kind(), "task.done");
+}
+
+TEST(event_words, the_known_kinds_are_of_commands_and_codes_and_their_first_words) {
+  const auto known = known_kinds();
+  for (const char* kind : {"vm", "trash", "access.grant", "vm.stop", "vm.placed", "vm.copy_differs",
+                           "vm.verify_begun", "node.down", "task.failed", "events.gap"})
+    EXPECT_EQ(std::ranges::count(known, kind), 1) << kind;
+  for (const char* kind : {"", "vm.", "vms", "vm.told_to_stop", "node.stop"})
+    EXPECT_EQ(std::ranges::count(known, kind), 0) << kind;
 }
 
 TEST(event_words, a_command_without_a_sentence_goes_by_its_name) {
