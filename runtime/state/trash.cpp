@@ -180,8 +180,9 @@ void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
 void supersede(const at_work& w, const pb::Vm& vm) {
   auto& trash = trash_of(w);
   std::vector<pb::DeletedVm> earlier;
-  // Only those with a disk have data that could be taken for another one's.
-  trash.items().for_each_from(with_disks, [&](const trash_table::item& i) {
+  // Where neither has a disk, no data can be taken for other data.
+  const auto from = has_disk(vm.spec()) ? std::string_view{} : with_disks;
+  trash.items().for_each_from(from, [&](const trash_table::item& i) {
     const auto& spec = i.message->vm().spec();
     if (spec.name() == vm.spec().name() && spec.tenant() == vm.spec().tenant() &&
         !i.message->superseded())

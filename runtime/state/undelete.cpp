@@ -56,6 +56,13 @@ class undeletion : at_work {
            (force ? " --force`" : "`");
   }
   [[nodiscard]] std::string by_force() const { return again(request_.name(), true); }
+  /// A copy is out where an attached disk is not. One that was found must be left; where none was
+  /// found, any of them may be the last one.
+  [[nodiscard]] bool keeps_data(const pb::Vm& with) const {
+    const auto is_left = [&](std::uint64_t node) { return is_good_on(with, node_id{node}); };
+    return ready_.empty() ? std::ranges::all_of(homes_of(vm_, level()), is_left)
+                          : std::ranges::any_of(ready_, is_left);
+  }
   bool no(errc code, std::string why, std::string hint) {
     refuse(answer_, code, std::move(why), std::move(hint));
     return false;
@@ -207,7 +214,7 @@ bool undeletion::take_attached() {
     const auto user = vms_and_nodes.owner_of(was.id());
     const bool is_free = disk != nullptr && disk->waits_for().empty() &&
                          (!disk->doubted() || is_unsure_of_copies(vm_) || vm_.disks().empty());
-    if (pb::Vm with = vm_; is_free && join(with, *disk, time_ms)) {
+    if (pb::Vm with = vm_; is_free && join(with, *disk, time_ms) && keeps_data(with)) {
       vm_ = std::move(with);
       joined_.push_back(disk->key());
       continue;
@@ -217,7 +224,8 @@ bool undeletion::take_attached() {
                 label() + " had disk " + quote(was.name()) + ", which " +
                     (user              ? "VM " + quote(user->spec().name()) + " has now"
                      : disk == nullptr ? std::string{"has been deleted"}
-                                       : std::string{"cannot be attached to it now"}),
+                     : is_free ? std::string{"is not on a node where its own disk was found"}
+                               : std::string{"cannot be attached to it now"}),
                 by_force() + " takes it back without that disk");
     note(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
   }

@@ -183,6 +183,14 @@ TEST_F(trash, an_earlier_vm_of_that_name_is_never_taken_for_the_last_one) {
   EXPECT_EQ(does(by_id + " } }").vm().disks(0).id(), first.disks(0).id());
 }
 
+TEST_F(trash, an_earlier_vm_without_a_disk_is_not_taken_for_one_that_had_data) {
+  create_vm("db", 0);
+  delete_db();
+  use_db(2, 'c');
+  delete_db("now: true");
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
+}
+
 TEST_F(trash, refuses_until_a_node_that_was_away_has_found_the_disk) {
   const auto was = use_db(1);
   f.node_down(was.node(), was.node() * 100);
@@ -244,6 +252,31 @@ TEST_F(trash, attached_disks_are_attached_again_or_it_refuses) {
   ASSERT_EQ(undelete("force: true").message(), "");
   EXPECT_EQ(last_event(), "it is back without disk 'data'");
   EXPECT_EQ(f.vm("db").disks_size(), 1);
+}
+
+TEST_F(trash, an_attached_disk_never_takes_out_the_only_copy_that_was_found) {
+  create_vm("db", GiB);
+  create_disk("data");
+  attach("data", "db");
+  run_well("db");
+  const auto both = good_on(disk("db"));
+  ASSERT_EQ(both.size(), 2U);
+  delete_db();
+  // Another VM uses the disk meanwhile, and one of its copies falls behind.
+  create_vm("web", 0, 'c');
+  attach("data", "web");
+  run_well("web");
+  const auto newer = f.vm("web").node();
+  const auto older = both[0] == newer ? both[1] : both[0];
+  ASSERT_EQ(say("web", change::OUT, older), errc::ok);
+  stop("web");
+  ASSERT_EQ(code_of(detach("data")), errc::ok);
+  come_back(newer);  // whether it still has the disk of db is not known
+
+  EXPECT_THAT(undelete().message(), HasSubstr("not on a node where its own disk was found"));
+  ASSERT_EQ(undelete("force: true").message(), "");
+  EXPECT_EQ(f.vm("db").node(), older);
+  EXPECT_EQ(good_on(disk("db")), both);
 }
 
 TEST_F(trash, a_vm_stays_there_if_its_node_has_no_room_for_it) {
