@@ -42,7 +42,7 @@ void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
   const auto was = verifying_.extract(id);
   if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
   if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
-  if (vm != nullptr && needs_attention(vm->verified()))
+  if (vm != nullptr && needs_attention(*vm))
     differing_.insert(id);
   else
     differing_.erase(id);

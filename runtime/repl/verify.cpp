@@ -77,7 +77,12 @@ std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
   const auto move = about("vm move", disk.vm()) + " --to " + names.of(to.node()) + "`";
   if (found.unreadable() != 0) return move + ", then " + repair + ", writes these blocks anew";
   if (to.differing() == 0) return repair + " writes these blocks anew";
-  return repair + " keeps what the guest reads now; to keep the other copy, " + move + " first";
+  const auto own = "node " + names.of(found.node());
+  if (is_outvoted(found))
+    return "the copy on " + own + " is probably the wrong one: " + move + ", then " + repair +
+           ", overwrites it";
+  return repair + " keeps the copy where the VM runs, which was " + own +
+         "; to keep that on node " + names.of(to.node()) + ", " + move + " first";
 }
 
 class verification final : public procedure {
@@ -192,7 +197,7 @@ std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
                : out;
   out += "compared " + format_utc(disk.verified().time_ms()) + ":\n";
   for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";
-  if (needs_attention(disk.verified()) && !disk.verified().copies().empty())
+  if (needs_attention(disk.verified(), disk.disk()) && !disk.verified().copies().empty())
     out += "fix: " + way_to_repair(disk, names) + "\n";
   return out;
 }

@@ -3,6 +3,7 @@
 
 #include <gmock/gmock.h>
 
+#include "messages/verified.hpp"
 #include "runtime/consensus/upkeep_requests.hpp"
 #include "tests/unit/state/named_disks.hpp"
 
@@ -69,6 +70,33 @@ TEST_F(verifying, the_result_is_kept_with_the_disk_and_changes_no_copy) {
             "overwritten");
   EXPECT_EQ(after.disks(0).DebugString(), before.disks(0).DebugString());
   EXPECT_EQ(after.copies_generation(), before.copies_generation());
+}
+
+TEST_F(verifying, a_difference_needs_nobody_once_one_of_the_copies_or_the_disk_is_gone) {
+  ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
+  EXPECT_TRUE(needs_attention(f.vm("db")));
+  for (const int gone : {0, 1}) {
+    auto vm = f.vm("db");
+    vm.mutable_disks(0)->mutable_copies()->DeleteSubrange(gone, 1);
+    EXPECT_FALSE(needs_attention(vm)) << gone;
+    vm.mutable_verified()->set_unreadable(1);
+    EXPECT_EQ(needs_attention(vm), gone == 1) << "only where it cannot be read";
+  }
+  auto restored = f.vm("db");
+  restored.mutable_disks(0)->set_id("another");
+  EXPECT_FALSE(needs_attention(restored));
+}
+
+TEST(verified, two_copies_that_differ_alike_outvote_the_one_of_the_vm) {
+  pb::Verified found;
+  found.add_copies()->set_differing(3);
+  EXPECT_FALSE(is_outvoted(found));
+  auto& third = *found.add_copies();
+  EXPECT_FALSE(is_outvoted(found));
+  third.set_differing(3);
+  EXPECT_TRUE(is_outvoted(found));
+  third.set_first_block(9);
+  EXPECT_FALSE(is_outvoted(found));
 }
 
 TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
