@@ -103,7 +103,7 @@ def start_vm(node: Node, name: str) -> float:
                  "--memory", "64M")
     state = node.data / "vms" / str(vm["id"]) / "state.json"
     seconds = wait_for("QEMU", lambda: state.exists() and '"phase":"running"' in state.read_text()) - began
-    node.ok("vm", "delete", name, "--force")
+    node.ok("vm", "delete", name, "--force", "--now")
     return seconds
 
 
