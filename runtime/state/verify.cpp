@@ -71,6 +71,11 @@ void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
      "`vm show " + name + "` says where its disk is");
 }
 
+/// By its last comparison, of the node where it still runs.
+bool has_outvoted_copy(const pb::Vm& vm) {
+  return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm);
+}
+
 void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
   const auto old = vm_to_verify(w, request, answer);
   if (!old) return;
@@ -85,6 +90,13 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
                   "VM " + quote(vm.spec().name()) +
                       " is changing its node, so it is not clear which copy is to count",
                   "`wait vm " + vm.spec().name() + "` first");
+  } else if (request.repair() && has_outvoted_copy(vm)) {
+    const auto other = std::to_string(vm.verified().copies(0).node());
+    return refuse(answer, errc::invalid_state,
+                  "VM " + quote(vm.spec().name()) +
+                      " runs on the copy that differs from all others, and a repair would "
+                      "overwrite them with it",
+                  "`vm move " + vm.spec().name() + " --to " + other + "` first");
   } else if (!vm.has_verifying() ||
              (request.repair() && vm.verifying().repair_from() != repair_from)) {
     auto& asked = begin_verifying(w, vm);

@@ -41,9 +41,12 @@ struct verifying : testing::named_disks {
     said.set_node(vm.node());
     said.set_what(change::VERIFY);
     said.mutable_verified()->set_id(id);
-    auto& copy = *said.mutable_verified()->add_copies();
-    copy.set_node(vm.disks(0).copies(1).node());
-    copy.set_differing(differing);
+    for (const auto& other : vm.disks(0).copies()) {
+      if (other.node() == vm.node()) continue;
+      auto& copy = *said.mutable_verified()->add_copies();
+      copy.set_node(other.node());
+      copy.set_differing(differing);
+    }
     return code_of(f.run(c));
   }
   void lead() {
@@ -97,6 +100,19 @@ TEST(verified, two_copies_that_differ_alike_outvote_the_one_of_the_vm) {
   EXPECT_TRUE(is_outvoted(found));
   third.set_first_block(9);
   EXPECT_FALSE(is_outvoted(found));
+}
+
+TEST_F(verifying, nothing_is_repaired_from_a_copy_that_two_others_outvote) {
+  create_vm("three", GiB, 'k', 3);
+  run_well("three");
+  ASSERT_EQ(report("three", verify("three").disks().items(0).verifying().id(), 3), errc::ok);
+  ASSERT_EQ(f.vm("three").verified().copies_size(), 2);
+  const auto refused = verify("three", true);
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_THAT(refused.hint(), HasSubstr("vm move three --to "));
+  EXPECT_FALSE(f.vm("three").has_verifying());
+  ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
+  EXPECT_EQ(code_of(verify("db", true)), errc::ok) << "of two copies either may be right";
 }
 
 TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
