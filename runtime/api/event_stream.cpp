@@ -59,6 +59,7 @@ class event_stream final : public exchange {
   }
 
   void take(const repl::command_result& r) {
+    if (question_.stale()) self_ = r.node;  // else the leader has answered
     if (r.failure.code == errc::overloaded && is_open_)
       return pause(std::max(gathers_ms, r.failure.retry_after_ms));
     if (r.failure.code == errc::invalid_state && question_.stale()) {  // a witness has no events
@@ -83,7 +84,7 @@ class event_stream final : public exchange {
     wanted.set_after(std::max(wanted.after(), got.next()));
     wanted.set_limit(page_events);
     wanted.set_wait_ms(pulse_ms);
-    write_pulse(wanted.after(), r.node);
+    write_pulse(wanted.after());
     pause(has_more ? 0 : gathers_ms);
   }
 
@@ -99,9 +100,9 @@ class event_stream final : public exchange {
     }
   }
 
-  void write_pulse(std::uint64_t index, node_id self) {
+  void write_pulse(std::uint64_t index) {
     const nlohmann::ordered_json pulse{{"index", index},
-                                       {"node", self.value()},
+                                       {"node", self_.value()},
                                        {"leader", plan_.leader().value()},
                                        {"time_ms", client_.now().wall_ms}};
     client_.write("event: pulse\nid: " + std::to_string(index) + "\ndata: " + pulse.dump() +
@@ -123,6 +124,7 @@ class event_stream final : public exchange {
   repl::port& node_;
   client_end& client_;
   pb::Query question_;
+  node_id self_;
   std::optional<repl::call_id> asking_;
   std::uint64_t ask_at_ms_ = 0;
   bool has_begun_ = false;
