@@ -111,6 +111,7 @@ std::string_view reason_phrase(int status) {
                                                        {408, "Request Timeout"},
                                                        {409, "Conflict"},
                                                        {410, "Gone"},
+                                                       {411, "Length Required"},
                                                        {413, "Content Too Large"},
                                                        {415, "Unsupported Media Type"},
                                                        {421, "Misdirected Request"},

@@ -50,7 +50,7 @@ class call final : public exchange {
   }
 
   void turn() override {
-    if (!std::exchange(has_begun_, true)) return begin();
+    if (!std::exchange(has_begun_, true)) return plan_.claim ? ask_door() : begin();
     if (!timer_ms_ || client_.now().mono_ms < *timer_ms_) return;
     timer_ms_.reset();
     take(work_->on_timer(client_.now()));
@@ -58,6 +58,24 @@ class call final : public exchange {
 
  private:
   [[nodiscard]] repl::invocation& command() { return plan_.wanted.command; }
+
+  void ask_door() {
+    if (!plan_.has_shown_something) return claim();
+    pb::Query q;
+    q.mutable_whoami();
+    q.set_stale(true);
+    ask(repl::build::make_request(frame_kind::local, q, {}), [this](const repl::reply& answer) {
+      const auto who = result_of(answer);
+      who.ok() || repl::is_from_a_witness(who) ? claim() : end(who);
+    });
+  }
+
+  void claim() {
+    auto claimed = plan_.claim();
+    if (!claimed) return client_.answer(claimed.error());
+    plan_.on_end = std::move(*claimed);
+    begin();
+  }
 
   void begin() {
     const auto own_ms = parse_duration_ms(command().value("--timeout").value_or(""));
@@ -125,7 +143,8 @@ class call final : public exchange {
       take_phase(std::move(r));
     } else if (r.ok() && waits() && command().spec->group == "vm") {
       vms_ = r.each ? *r.each : std::vector{r};
-      if (!r.each) vms_.front().about = command().arg(0);
+      if (!r.each)  // `vm undelete` may give it another name
+        vms_.front().about = command().value("--as").value_or(std::string(command().arg(0)));
       done_ = std::move(r);
     } else {
       return end(r);

@@ -16,12 +16,20 @@
 namespace blixard::api {
 
 struct call_plan {
+  using end_fn = std::function<void(const repl::command_result&, http_answer&)>;
+  using claimed = tl::expected<end_fn, http_answer>;
+
   const route* by = nullptr;
   order wanted;
   repl::operation_id op;  // made of an idempotency key
   /// Sees the answer first, and may change it; may be empty. Called exactly once: also if the
   /// client goes away, with an answer that says that the outcome is unknown.
-  std::function<void(const repl::command_result&, http_answer&)> on_end;
+  end_fn on_end;
+  /// Takes a key that this node keeps: gives `on_end`, or what to answer instead of the command.
+  /// May be empty. Called only once the door has let the caller in: a revoked token gets no kept
+  /// answer, and a stranger pushes none out.
+  std::function<claimed()> claim;
+  bool has_shown_something = false;  // without TLS the door lets everybody in
 };
 
 /// `node` and `client` outlive it.

@@ -247,6 +247,11 @@ bool connection::read_head() {
     return true;
   }
   arriving_->admitted = std::move(*admitted);
+  if (arriving_->admitted.uploads()) {
+    keeps_alive_ = false;  // the answer may come before all of the body
+    begin_exchange();
+    return true;
+  }
   enter(phase::body);
   if (request.lists("expect", "100-continue") && request.body_bytes <= with_.limits.body_max_bytes)
     write("HTTP/1.1 100 Continue\r\n\r\n");
@@ -280,7 +285,7 @@ void connection::begin_exchange() {
   auto& a = *arriving_;
   const bool streams = a.admitted.streams();
   if (streams && with_.streams >= with_.limits.streams_max())
-    return refuse(too_busy("this node has as many streams and consoles open as it can"));
+    return refuse(too_busy("this node has as many streams, consoles and transfers open as it can"));
   auto begun = with_.requests.begin(
       a.request, std::move(a.admitted), a.body,
       [this](const auto& shown) -> repl::port& { return port_for(shown); }, *this);

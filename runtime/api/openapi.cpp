@@ -39,6 +39,10 @@ constexpr std::string_view frame_of_document = R"json({
 
 json json_content(json schema) { return {{"application/json", {{"schema", std::move(schema)}}}}; }
 
+json file_content() {
+  return {{"application/octet-stream", {{"schema", {{"type", "string"}, {"format", "binary"}}}}}};
+}
+
 json schema_of(const member& m) {
   json one{{"type", m.is == member::value::toggle   ? "boolean"
                     : m.is == member::value::number ? "integer"
@@ -93,6 +97,8 @@ json responses_of(route::kind is, const json& result) {
   else if (is == route::kind::events)
     out["200"] = {{"description", "server-sent events: event, pulse, failure"},
                   {"content", {{"text/event-stream", {{"schema", {{"type", "string"}}}}}}}};
+  else if (is == route::kind::download)
+    out["200"] = {{"description", "the file"}, {"content", file_content()}};
   else
     out["200"] = {{"description", "done"}, {"content", json_content(envelope_of(result))}};
   out["default"] = reference_to("responses/Failed");
@@ -103,13 +109,16 @@ json operation_of(const route& r, const result_schemas& results) {
   auto id = r.path.substr(std::string_view("/v1/").size());
   std::ranges::replace(id, '/', '_');
   const bool follows = r.is == route::kind::events;
-  json out{{"operationId", id},
+  const bool uploads = r.is == route::kind::upload;
+  json out{{"operationId", uploads ? std::string(r.spec->group) + "_upload" : id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "follow the events as they come" : r.spec->summary}};
   if (!follows) out["x-usage"] = repl::usage_of(*r.spec);
-  out["parameters"] =
-      r.reads ? parameters_of(r) : json::array({reference_to("parameters/IdempotencyKey")});
-  if (!r.reads) out["requestBody"] = body_of(r.members);
+  out["parameters"] = r.reads || uploads ? parameters_of(r)
+                                         : json::array({reference_to("parameters/IdempotencyKey")});
+  if (!r.reads)
+    out["requestBody"] =
+        uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.members);
   out["responses"] = responses_of(r.is, results.of(*r.spec));
   return out;
 }
@@ -130,8 +139,7 @@ std::string openapi_text(std::string_view version) {
   const result_schemas results;
   auto paths = json::object();
   for (const auto& r : routes())
-    if (r.is != route::kind::needs_files)
-      paths[r.path][r.reads ? "get" : "post"] = operation_of(r, results);
+    if (r.is != route::kind::needs_files) paths[r.path][r.method()] = operation_of(r, results);
   paths["/v1/login"]["post"] =
       cookie_operation("login", "get a cookie for a token", {{.name = "token", .required = true}},
                        results.of(*find_route("/v1/whoami").value()->spec));

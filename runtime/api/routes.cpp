@@ -119,6 +119,7 @@ route::kind kind_of(const command_spec& c) {
   const auto is_local_file = [](const repl::arg_spec& a) {
     return a.kind == completes::file && !takes_url(a);
   };
+  if (c.name() == "cluster backup") return route::kind::download;
   if (std::ranges::any_of(c.args, is_local_file)) return route::kind::needs_files;
   if (c.act == action::console) return route::kind::console;
   return c.name() == "event follow" ? route::kind::events : route::kind::call;
@@ -127,7 +128,8 @@ route::kind kind_of(const command_spec& c) {
 route route_of(const command_spec& c) {
   route r{.spec = &c, .path = "/v1/" + c.name(), .is = kind_of(c)};
   std::ranges::replace(r.path, ' ', '/');
-  if (r.is == route::kind::needs_files) return r;
+  r.reads = r.is == route::kind::download;
+  if (r.is == route::kind::needs_files || r.is == route::kind::download) return r;
   const bool streams = r.is != route::kind::call;
   r.reads = streams || c.act == action::wait_vm || is_among(verbs_that_read, c.verb);
   r.is_one_entry = !r.reads && is_one_entry(c);
@@ -138,6 +140,16 @@ route route_of(const command_spec& c) {
       if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
         add(r, member_of(f));
   if (!streams) add_members_of_the_api(r);
+  return r;
+}
+
+/// The same with the file as the body, and without what names another one.
+route upload_of(route r) {
+  r.is = route::kind::upload;
+  std::erase_if(r.members, [](const member& m) {
+    return m.is == member::value::url || m.is == member::value::text_of_file ||
+           m.flag == "--on-node" || m.flag == "--timeout";
+  });
   return r;
 }
 
@@ -194,6 +206,7 @@ class order_maker {
   explicit order_maker(const route& r) {
     if (!r.spec->group.empty()) words_.emplace_back(r.spec->group);
     words_.emplace_back(r.spec->verb);
+    if (r.is == route::kind::download) args_.emplace_back("the answer");
   }
 
   tl::expected<void, error> add(const member& m, std::vector<std::string>& values) {
@@ -223,7 +236,7 @@ class order_maker {
         if (m.is == member::value::url && !value.starts_with("http://") &&
             !value.starts_with("https://"))
           return refuse("url must begin with http:// or https://",
-                        "`blixard image add IMAGE FILE` uploads a file of your machine");
+                        "PUT /v1/image/add?image=NAME uploads a file of your machine");
         args_.push_back(std::move(value));
         break;
       case member::goes::flag:
@@ -289,13 +302,15 @@ std::span<const route> routes() {
       if (c.act != action::help && c.act != action::watch && c.act != action::timing &&
           c.act != action::source && c.act != action::quit)
         out.push_back(route_of(c));
+    out.push_back(upload_of(route_of(row_of("image add"))));
     return out;
   }();
   return all;
 }
 
-tl::expected<const route*, error> find_route(std::string_view path) {
+tl::expected<const route*, error> find_route(std::string_view path, std::string_view method) {
   const auto all = routes();
+  if (method == "PUT" && all.back().path == path) return &all.back();
   if (const auto found = std::ranges::find(all, path, &route::path); found != all.end())
     return &*found;
   std::vector<std::string> paths(all.size());

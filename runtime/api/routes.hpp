@@ -3,9 +3,9 @@
 //   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► repl::invocation
 //
 // All of it follows from the rows, and what a row does not say is taken the safe way: a verb that
-// is not known to read needs POST, and a command with a file among its arguments is not offered.
-// The caller never names a file of this side: a flag that takes one gets the text under a made-up
-// name. Pure.
+// is not known to read needs POST, and a command with a file among its arguments is not offered,
+// unless transfers.hpp has it. The caller never names a file of this side: a flag that takes one
+// gets the text under a made-up name. Pure.
 #pragma once
 
 #include <cstdint>
@@ -35,20 +35,27 @@ struct member {
 };
 
 struct route {
-  enum class kind : std::uint8_t { call, events, console, needs_files };
+  enum class kind : std::uint8_t { call, events, console, upload, download, needs_files };
 
   const repl::command_spec* spec = nullptr;
   std::string path;  // "/v1/vm/stop"
   kind is = kind::call;
-  bool reads = false;         // GET; else POST
+  bool reads = false;         // GET; else POST, or PUT for an upload
   bool is_one_entry = false;  // of the log, which has an operation id: unless it is for several VMs
   std::vector<member> members;
+
+  /// As OpenAPI has it: "get".
+  [[nodiscard]] const char* method() const {
+    return is == kind::upload ? "put" : reads ? "get" : "post";
+  }
 };
 
-/// In the order of the command table. Words of the shell, such as `help`, have none.
+/// In the order of the command table, then the upload. Words of the shell, such as `help`, have
+/// none.
 [[nodiscard]] std::span<const route> routes();
-/// Errors: not_found, with the nearest path.
-[[nodiscard]] tl::expected<const route*, error> find_route(std::string_view path);
+/// With PUT the path's upload, if it has one. Errors: not_found, with the nearest path.
+[[nodiscard]] tl::expected<const route*, error> find_route(std::string_view path,
+                                                           std::string_view method = {});
 
 /// What a request asks for.
 struct order {

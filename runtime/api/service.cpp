@@ -9,6 +9,7 @@
 #include "runtime/api/console_socket.hpp"
 #include "runtime/api/event_stream.hpp"
 #include "runtime/api/openapi.hpp"
+#include "runtime/api/transfers.hpp"
 #include "runtime/api/websocket.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/sha256.hpp"
@@ -110,13 +111,19 @@ tl::expected<service::admitted, http_answer> service::admit(
     if (!shown) return refused(shown.error());
     out.shown = std::move(*shown);
   }
-  const auto by = find_route(out.is == admitted::kind::command ? request.path : "/v1/whoami");
+  const auto by =
+      find_route(out.is == admitted::kind::command ? request.path : "/v1/whoami", request.method);
   if (!by) return refused(by.error());
   out.by = *by;
   if (out.by->is == route::kind::needs_files)
     return refused(make_error(errc::unsupported,
                               out.by->spec->name() + " needs files of your machine",
                               "run it there: blixard " + std::string(out.by->spec->example)));
+  if (out.uploads()) {
+    if (request.body_bytes != 0) return out;
+    return wrong(411, "the body must be the image's file, with its Content-Length",
+                 "curl -T FILE sends both");
+  }
   if (auto ok = check_form(request, out.by->reads && !is_about_cookie, out.streams()); !ok)
     return tl::unexpected(std::move(ok.error()));
   return out;
@@ -153,7 +160,8 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
 service::begun service::begin_command(const http_request& request, const admitted& a,
                                       std::string_view body, repl::port& node, client_end& client) {
   const auto& by = *a.by;
-  auto wanted = by.reads ? order_in_query(by, request.query) : order_in_body(by, body);
+  auto wanted =
+      by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
   if (!wanted) return refused(wanted.error());
   if (a.streams()) return begin_stream(request, by, std::move(*wanted), node, client);
   call_plan plan{.by = &by, .wanted = std::move(*wanted)};
@@ -167,18 +175,25 @@ service::begun service::begin_command(const http_request& request, const admitte
       by.spec->act == repl::action::several && repl::names_several(command).value_or(false);
   if (by.is_one_entry && !is_several) {
     plan.op = {session, 1};
-  } else if (auto before = kept_.begin(session, hash_of_command(command))) {
-    return tl::unexpected(std::move(*before));
-  } else {
-    plan.on_end = [this, session](const repl::command_result& r, const http_answer& answer) {
+    return make_call(std::move(plan), node, client);
+  }
+  plan.has_shown_something = a.shown.has_value();
+  plan.claim = [this, session, hash = hash_of_command(command)]() -> call_plan::claimed {
+    if (auto before = kept_.begin(session, hash)) return tl::unexpected(std::move(*before));
+    return [this, session](const repl::command_result& r, const http_answer& answer) {
       kept_.end(session, is_worth_repeating(r) ? std::nullopt : std::optional{answer});
     };
-  }
+  };
   return make_call(std::move(plan), node, client);
 }
 
 service::begun service::begin_stream(const http_request& request, const route& by, order wanted,
                                      repl::port& node, client_end& client) const {
+  if (by.is == route::kind::download) return make_backup_download(node, client);
+  if (by.is == route::kind::upload)
+    return make_image_upload(
+        {&by, std::move(wanted), request.body_bytes, request.lists("expect", "100-continue")}, node,
+        client);
   if (by.is == route::kind::console) {
     auto accepted = websocket::accept(request);
     if (!accepted)

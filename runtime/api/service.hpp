@@ -33,6 +33,8 @@ class service {
     std::optional<net::proof> shown;  // nothing: without TLS
 
     [[nodiscard]] bool streams() const { return by->is != route::kind::call; }
+    /// Its exchange reads the body, as that comes.
+    [[nodiscard]] bool uploads() const { return by->is == route::kind::upload; }
   };
   /// The node, as who has shown that reaches it. The port outlives the exchange.
   using port_fn = std::function<repl::port&(const std::optional<net::proof>&)>;

@@ -65,6 +65,11 @@ class Secured(Case):
                              (403, "alice is viewer in crm, and `vm delete` takes an operator"))
         self.assertEqual([alice.post("kv/put", key="k", value="v").status, alice.post("cluster/snapshot").status,
                           alice.get("vm/show", name="ledger", tenant="bank").status], [403, 403, 404])
+        self.assertEqual(alice.get("cluster/backup").status, 403)
+        self.assertEqual([alices[1].raw("PUT", "/v1/image/add?image=hers" + whose, bytes(range(256)) * 16).status
+                          for whose in ("", "&tenant=crm", "&tenant=shop")], [403, 403, 200])
+        own = [alice.post("vm/stop", "hers", tenant="shop", label="a=b") for _ in range(2)]
+        self.assertEqual(own[0].body, own[1].body)
         [refusal] = root.ok("event", "list", "--kind", "vm.delete")["events"]  # the dry run has left none
         self.assertEqual((refusal["who"], refusal["from"].partition(":")[0], refusal["token"]),
                          ("alice", ELSEWHERE, token["id"]))
@@ -91,6 +96,8 @@ class Secured(Case):
         self.assertEqual(made[0], made[1])
         as_bob.ok("access/grant", name="carol", role="viewer", tenant="shop")
         as_bob.ok("access/list")
+        for host in hosts:  # the leader makes it, whoever is asked
+            self.assertEqual(self.opened(Api(host.url, bob["word"], tls)).raw("GET", "/v1/cluster/backup").status, 200)
         as_bob.ok("token/list")
         as_bob.ok("node/invite")
         self.assertEqual([n["id"] for n in as_bob.ok("node/drain", node=3, wait="empty")["nodes"]], [3])
@@ -100,6 +107,7 @@ class Secured(Case):
             pass
         self.assertIn(last["error"]["code"], ENDED)
         eventually("the node has heard of it", lambda: alice.get("vm/list").status == 401)
+        self.assertEqual(alice.post("vm/stop", "hers", tenant="shop", label="a=b").status, 401)
         self.assertEqual(nobody.post("login", token=token["word"]).status, 401)
         self.assertNotIn(token["word"], "".join(host.log() for host in hosts))
         self.goes_on_without_the_leader(hosts, bob, tls)

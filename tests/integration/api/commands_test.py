@@ -2,6 +2,7 @@
 """The HTTP API of a node without TLS: commands, streams, the page, and what is wrong with a request."""
 import hashlib
 import json
+import os
 import pathlib
 import re
 import socket
@@ -66,7 +67,8 @@ class OneNode(SharedCluster):
         ok("node/uncordon", node=1)
         known = {"name": "full", "node": 1, "disk": "data", "image": "tiny", "key": "-k", "tenant": "acme"}
         for path, methods in self.api.description()["paths"].items():
-            if "get" not in methods or path in Api.tried or path in ("/v1/event/follow", "/v1/vm/console"):
+            if "get" not in methods or path in Api.tried or path in ("/v1/event/follow", "/v1/vm/console",
+                                                                     "/v1/cluster/backup"):
                 continue
             with self.subTest(path):
                 members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"] if p["required"]}
@@ -76,18 +78,58 @@ class OneNode(SharedCluster):
         self.assertEqual(self.api.get("vm/show", name="full").status, 404)
         self.assertEqual(json.loads(run("texts", "openapi")[1]), self.api.description())
 
-    def test_the_examples_of_the_readme_work(self):
+    def run_readme(self, first_words):
         readme = (ROOT / "runtime/api/README.md").read_text()
-        [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith("curl")]
+        [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith(first_words)]
         done = subprocess.run(["sh", "-ec", script], cwd=self.folder, capture_output=True, text=True, check=False,
                               timeout=PATIENCE, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        created, listed, tried, stopped = map(json.loads, done.stdout.splitlines())
+        return done.stdout
+
+    def test_the_examples_of_the_readme_work(self):
+        created, listed, tried, stopped = map(json.loads, self.run_readme("curl").splitlines())
         self.assertEqual(created["result"]["phase"], "running")
         self.assertEqual(listed["result"]["vms"], [{"name": "web", "node": 1}])
         self.assertTrue(tried["dry_run"])
         self.assertEqual([vm["result"]["phase"] for vm in stopped["result"]["vms"]], ["stopped"])
         self.assertEqual(json.loads((self.folder / "openapi.json").read_text())["openapi"], "3.0.3")
+
+    def test_an_image_is_uploaded_and_a_backup_downloaded(self):
+        data = os.urandom(3 * 2**20 + 512) * 2
+        (self.folder / "debian.qcow2").write_bytes(data)
+        for i in range(6):  # more than one piece
+            self.api.ok("kv/put", key=f"large/{i}", value=os.urandom(250_000).hex())
+        added = json.loads(self.run_readme("# Upload"))["result"]
+        self.assertEqual(added["files"][0]["sha256"], hashlib.sha256(data).hexdigest())
+        backup = self.folder / "cluster.backup"
+        self.assertGreater(backup.stat().st_size, 1_500_000)
+        code, _, err = run("restore", str(backup), "--data-dir", str(self.folder / "restored"), "--others-are-off")
+        self.assertEqual(code, 0, err)  # it has a checksum over every byte
+
+        def put(query, body=data[:4096]):
+            return self.api.raw("PUT", "/v1/image/add?" + query, body)
+        self.is_refused(put("image=debian12"), 409, "already_exists")
+        self.is_refused(put("image=other&sha256=" + 64 * "0"), 409, "conflict", "the body has the sha256")
+        self.is_refused(put("image=other&on_node=/a"), 400, "invalid_argument", "no member")
+        self.is_refused(put("image=other", b""), 411, "invalid_argument", "Content-Length")
+
+        def uploads():
+            return [task for task in self.api.ok("task/list")["tasks"] if "half" in json.dumps(task)]
+        with connect(self.node.url) as line:
+            line.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n\r\n" + data[:4096])
+            eventually("it is a task", uploads)
+        eventually("its task has ended", lambda: not uploads())
+        self.assertEqual(put("image=half&tenant=shop").body["result"]["tenant"], "shop")
+
+    def test_a_vm_comes_back_from_the_trash_under_another_name(self):
+        mine = {"name": "gone", "tenant": "bin"}
+        self.api.ok("vm/create", disk="16M", wait="running", **mine, **SMALL)
+        self.api.ok("vm/delete", force=True, wait="deleted", **mine)
+        eventually("its disk is in the trash",
+                   lambda: any(vm["tenant"] == "bin" and vm["ready"] for vm in self.api.ok("trash/list")["vms"]))
+        for dry_run in (True, False):
+            back = self.api.ok("vm/undelete", wait="stopped", dry_run=dry_run, **mine, **{"as": "back"})
+            self.assertEqual(back["name"], "back")
 
     def test_lists_have_filters_fields_and_pages(self):
         for i in range(5):
@@ -141,7 +183,8 @@ class OneNode(SharedCluster):
         self.is_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
                         "no public key")
         self.is_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
-        self.is_refused(self.api.post("cluster/backup", file=str(self.folder / "made")), 501, "unsupported")
+        self.is_refused(self.api.post("backup/create", file=str(self.folder / "made")), 501, "unsupported")
+        self.is_refused(self.api.get("cluster/backup", file=str(self.folder / "made")), 400, "invalid_argument")
         self.is_refused(self.api.post("source", file=str(secret)), 404, "not_found")
         self.assertEqual(list(self.folder.iterdir()), [secret])
 
@@ -224,6 +267,19 @@ class OneNode(SharedCluster):
 
 
 class Settings(Case):
+    def test_a_witness_has_the_events_of_the_leader(self):
+        cluster = self.cluster(2, each=[["--name", "alpha"], ["--name", "beta"]])
+        api = Api(cluster.add("--witness", "--name", "arbiter").url)
+        self.addCleanup(api.close)
+        eventually("all rules hold", lambda: cluster.ok("cluster", "status")["level"] >= 2)
+        eventually("it knows the leader", lambda: api.get("vm/list").status == 200)
+        stream = Events(api, tenant="t")
+        self.addCleanup(stream.close)
+        self.assertEqual(stream.status, 200, stream.body)
+        self.assertEqual(stream.next()[1]["node"], 3)
+        api.ok("vm/create", name="seen", tenant="t", node="alpha", stopped=True, **SMALL)
+        self.assertEqual(stream.until(lambda event: True)[0]["name"], "seen")
+
     def test_a_folder_takes_the_place_of_the_pages_files_and_nothing_beside_it_is_served(self):
         (self.folder / "site").mkdir()
         (self.folder / "beside.html").write_text("secret")

@@ -73,7 +73,7 @@ TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vm
   ASSERT_TRUE(got);
   EXPECT_THAT(got->command.values("--ssh-key"), ElementsAre("the text", "text 2"));
   EXPECT_EQ(got->command.texts.at(got->command.value("--user-data").value()), "/etc/c");
-  for (const auto* path : {"/v1/backup/create", "/v1/backup/restore", "/v1/cluster/backup"})
+  for (const auto* path : {"/v1/backup/create", "/v1/backup/restore", "/v1/vm/copy"})
     EXPECT_EQ(route_at(path).is, route::kind::needs_files) << path;
   EXPECT_THAT(refusal_of_body("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
               HasSubstr("must begin with http"));

@@ -7,6 +7,7 @@
 #include "messages/proto.hpp"
 #include "runtime/api/answers.hpp"
 #include "runtime/api/caller.hpp"
+#include "runtime/api/transfers.hpp"
 #include "tests/unit/shell/scripted_port.hpp"
 
 namespace blixard::api {
@@ -174,6 +175,70 @@ TEST_F(served, a_key_of_this_node_is_free_after_a_passing_refusal_and_not_after_
   first.reset();
   EXPECT_EQ(snapshot(), 504);
   EXPECT_TRUE(node.calls.empty());
+}
+
+TEST_F(served, only_who_gets_through_the_door_takes_a_key_of_this_node_or_hears_its_answer) {
+  certificate = net::proof{};
+  const auto bearer = "Bearer " + word_with('a');
+  const auto snapshot = [&](errc at_the_door) {
+    EXPECT_EQ(
+        ask("/v1/cluster/snapshot", "{}", {{"Authorization", bearer}, {"Idempotency-Key", "k"}}),
+        0);
+    EXPECT_TRUE(question().has_whoami());
+    at_the_door == errc::ok ? node.answer(0, {}) : node.fail(0, at_the_door);
+    return client.answered.status;
+  };
+  EXPECT_EQ(snapshot(errc::permission_denied), 403);
+  ASSERT_EQ(snapshot(errc::ok), 0);
+  node.answer(0, {});
+  EXPECT_EQ(snapshot(errc::ok), 200);
+  EXPECT_EQ(snapshot(errc::unauthenticated), 401);
+  EXPECT_TRUE(node.calls.empty());
+}
+
+TEST_F(served, a_backup_goes_at_its_readers_pace_and_has_no_last_chunk_if_it_breaks_off) {
+  ASSERT_EQ(ask("/v1/cluster/backup"), 0);
+  pb::Answer first;
+  first.mutable_backup()->set_id(7);
+  first.mutable_backup()->set_data("0123456789");
+  node.answer(0, first);
+  turn_later();
+  EXPECT_TRUE(node.calls.empty());
+  EXPECT_EQ(std::exchange(client.out, {}), "a\r\n0123456789\r\n");
+  turn_later();
+  EXPECT_EQ(question().backup().id(), 7U);
+  node.fail(0, errc::unauthenticated);
+  EXPECT_TRUE(client.has_ended);
+  EXPECT_EQ(client.out, "");
+}
+
+TEST_F(served, an_upload_repeats_a_piece_and_leaves_nothing_when_its_client_falls_silent) {
+  const auto& by = *find_route("/v1/image/add", "PUT").value();
+  work = make_image_upload({&by, order_in_query(by, "image=a").value(), 5, true}, node, client);
+  const auto node_has = [&](std::uint64_t bytes) {
+    pb::Answer a;
+    a.mutable_job()->set_done_bytes(bytes);
+    node.answer(0, a);
+  };
+  work->turn();
+  node.fail(0, errc::not_found);
+  EXPECT_EQ(question().upload().total(), 5U);
+  EXPECT_EQ(client.out, "");
+  node_has(0);
+  EXPECT_THAT(client.out, HasSubstr("100 Continue"));
+  client.in = "abc";
+  turn_later();
+  node.fail(0, errc::overloaded);
+  turn_later();
+  EXPECT_EQ(question().upload().data(), "abc");
+  node_has(3);
+  turn_later();
+  EXPECT_EQ(client.answered.status, 0);
+  client.now_ms += 20'000;
+  turn_later();
+  EXPECT_EQ(client.answered.status, 408);
+  work.reset();
+  EXPECT_EQ(node.cancelled, 1);  // the last word, for whose answer nobody waits
 }
 
 TEST(kept_answers, the_oldest_go_beyond_their_number_and_their_bytes) {

@@ -6,7 +6,7 @@ const NOT_OF_THE_COMMAND_LINE = ['fields', 'wait', 'dry_run'];
 /** Flags that say how a command is carried out, and not what it does. */
 const RARE = ['timeout', 'stale', 'limit', 'after'];
 /** They stream, or are no commands. */
-const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow'];
+const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow', 'cluster backup'];
 
 /** By name: 'vm stop'. */
 export const commands = new Map();

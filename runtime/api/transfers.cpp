@@ -1,0 +1,248 @@
+#include "runtime/api/transfers.hpp"
+
+#include <optional>
+#include <sstream>
+#include <string>
+#include <utility>
+
+#include "messages/cluster.pb.h"
+#include "runtime/api/answers.hpp"
+#include "runtime/base/entropy.hpp"
+#include "runtime/repl/access.hpp"
+#include "runtime/repl/build.hpp"
+#include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/image.hpp"
+#include "runtime/repl/node_job.hpp"
+#include "runtime/repl/upload.hpp"
+
+namespace blixard::api {
+namespace {
+
+constexpr std::uint32_t piece_timeout_ms = 10'000;
+constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
+constexpr std::uint64_t piece_again_ms = 1'000;
+constexpr int piece_tries_max = 30;
+constexpr const char* the_body = "the body";  // in the place of a path
+
+/// An exchange that has one request to the node under way at most.
+class transfer : public exchange {
+ public:
+  transfer(repl::port& node, client_end& client) : node_(node), client_(client) {}
+  ~transfer() override {
+    if (asking_) node_.cancel(*asking_);
+  }
+
+ protected:
+  [[nodiscard]] bool is_asking() const noexcept { return asking_.has_value(); }
+  [[nodiscard]] client_end& other_end() const noexcept { return client_; }
+  void ask(const repl::request& r) {
+    asking_ = node_.submit(r, [this](const repl::reply& answer) {
+      asking_.reset();
+      take(answer);
+    });
+  }
+  void ask_cluster(const pb::Query& q) { ask(repl::build::make_request(frame_kind::query, q, {})); }
+  /// Nobody waits for the answer.
+  void tell(const repl::request& r) { node_.cancel(node_.submit(r, {})); }
+
+ private:
+  virtual void take(const repl::reply& answer) = 0;
+
+  repl::port& node_;
+  client_end& client_;
+  std::optional<repl::call_id> asking_;
+};
+
+class image_upload final : public transfer {
+ public:
+  image_upload(upload_plan plan, repl::port& node, client_end& client)
+      : transfer(node, client),
+        plan_(std::move(plan)),
+        job_("image " + plan_.wanted.command.args[0], piece_timeout_ms) {}
+
+  /// Nothing stays of half a file. An import that has become a task goes on.
+  ~image_upload() override {
+    if (doing_ == work::upload) tell(job_.end_before_start({}));
+    if (doing_ == work::job && job_.what_goes_on().empty())
+      for (const auto& r : job_.last_words()) tell(r);
+  }
+
+  void turn() override {
+    if (doing_ == work::nothing) return begin();
+    if (is_asking() || other_end().now().mono_ms < ask_at_ms_) return;
+    if (doing_ == work::job) return go_on(job_.on_timer());
+    if (doing_ == work::upload) send_piece();
+  }
+
+ private:
+  enum class work : std::uint8_t { nothing, level, name, upload, job, ended };
+
+  void begin() {
+    plan_.wanted.command.args.emplace_back(the_body);
+    auto image = repl::image_to_add(plan_.wanted.command);
+    if (!image) return end(repl::result_of(image.error()));
+    image_ = std::move(*image);
+    image_.set_upload(random_bits());
+    if (image_.tenant().empty()) return ask_name();
+    doing_ = work::level;  // an older member would make it everybody's
+    ask(repl::build::local_status(piece_timeout_ms));
+  }
+
+  void ask_name() {
+    doing_ = work::name;
+    pb::Query q;
+    q.set_image_show(image_.name());
+    ask_cluster(q);
+  }
+
+  void take(const repl::reply& answer) override {
+    if (doing_ == work::job) {
+      const auto next = job_.on_reply(answer);
+      if (next) return go_on(*next);
+      doing_ = work::ended;
+      auto made = job_.end();  // the commands in its hint go on saying FILE
+      made.failure.message = repl::in_words_of(made, the_body).failure.message;
+      return end(made);
+    }
+    const auto got = repl::result_of(answer);
+    if (doing_ == work::upload) return take_piece(got);
+    if (doing_ == work::name) return take_name(got);
+    if (!got.ok()) return end(got);
+    if (got.answer->status().level() < repl::rights_level)
+      return end(repl::result_of(repl::members_are_older()));
+    ask_name();
+  }
+
+  /// The first piece has no data: what the node would refuse is not sent at all.
+  void take_name(const repl::command_result& got) {
+    if (got.ok())
+      return end(repl::result_of(
+          make_error(errc::already_exists, "image '" + image_.name() + "' already exists",
+                     "choose another name, or `image delete " + image_.name() + "` first")));
+    if (got.failure.code != errc::not_found) return end(got);
+    doing_ = work::upload;
+    piece_.set_id(image_.upload());
+    piece_.set_total(plan_.bytes);
+    piece_.set_takes(plan_.bytes);
+    *piece_.mutable_purpose() = job_.purpose_of(image_);
+    send_piece();
+  }
+
+  void send_piece() {
+    if (piece_.total() == 0 && piece_.data().empty()) {
+      auto& bytes = other_end().received();
+      if (bytes.empty()) return wait_for_bytes();
+      piece_.set_data(bytes.substr(0, plan_.bytes - piece_.offset()));
+      bytes.erase(0, piece_.data().size());
+    }
+    pb::Query q;
+    *q.mutable_upload() = piece_;
+    ask(repl::ask_node(q, {}, piece_timeout_ms));
+  }
+
+  void wait_for_bytes() {
+    if (other_end().now().mono_ms < gives_up_ms_) return other_end().wake_at(gives_up_ms_);
+    other_end().answer(
+        failure(make_error(errc::invalid_argument, "the rest of the body did not arrive in time",
+                           "no image was added"),
+                408));
+  }
+
+  void take_piece(const repl::command_result& got) {
+    if (repl::is_passing(got) && ++tries_ <= piece_tries_max) return pause(piece_again_ms);
+    if (!got.ok()) return end(got);
+    const auto done = piece_.offset() + piece_.data().size();
+    if (got.answer->job().done_bytes() != done)
+      return end(repl::result_of(
+          make_error(errc::unavailable, "the node has lost a part of the upload", "try again")));
+    if (std::exchange(plan_.waits_to_continue, false))
+      other_end().write("HTTP/1.1 100 Continue\r\n\r\n");
+    tries_ = 0;
+    gives_up_ms_ = other_end().now().mono_ms + silence_max_ms;
+    piece_.clear_total();
+    piece_.clear_takes();
+    piece_.clear_data();
+    piece_.set_offset(done);
+    if (done < plan_.bytes) return;
+    doing_ = work::job;
+    pb::JobStart what;
+    *what.mutable_image() = image_;
+    what.set_lasts(true);
+    go_on(job_.start(std::move(what), got.node));
+  }
+
+  void go_on(const repl::task::step& s) { s.send.empty() ? pause(s.wait_ms) : ask(s.send.front()); }
+
+  void pause(std::uint64_t ms) {
+    ask_at_ms_ = other_end().now().mono_ms + ms;
+    other_end().wake_at(ask_at_ms_);
+  }
+
+  void end(const repl::command_result& r) {
+    other_end().answer(answer_to(*plan_.by, plan_.wanted, r));
+  }
+
+  upload_plan plan_;
+  repl::node_job job_;
+  pb::ImageImport image_;
+  pb::Upload piece_;  // that is under way, or the next one without its data
+  work doing_ = work::nothing;
+  int tries_ = 0;
+  std::uint64_t ask_at_ms_ = 0;
+  std::uint64_t gives_up_ms_ = 0;
+};
+
+class backup_download final : public transfer {
+ public:
+  using transfer::transfer;
+
+  void turn() override {
+    if (is_asking() || other_end().unsent() != 0) return;
+    pb::Query q;
+    q.mutable_backup()->set_id(id_);
+    bytes_ == 0 ? ask_cluster(q) : ask(repl::ask_node(q, from_, piece_timeout_ms));
+  }
+
+ private:
+  void take(const repl::reply& answer) override {
+    auto got = repl::result_of(answer);
+    if (got.ok() &&
+        (got.answer->backup().offset() != bytes_ || got.answer->backup().data().empty()))
+      got.failure = make_error(errc::unsupported, "a piece of the backup is missing");
+    if (!got.ok())
+      return bytes_ == 0 ? other_end().answer(failure(got.failure)) : other_end().end_stream();
+    if (bytes_ == 0)
+      other_end().open_stream({.content_type = "application/octet-stream",
+                               .headers =
+                                   "Transfer-Encoding: chunked\r\nCache-Control: no-store\r\n"
+                                   "Content-Disposition: attachment; filename=cluster.backup\r\n"
+                                   "X-Content-Type-Options: nosniff\r\n"});
+    const auto& piece = got.answer->backup();
+    std::ostringstream size;
+    size << std::hex << piece.data().size() << "\r\n";
+    other_end().write(size.str());
+    other_end().write(piece.data());
+    other_end().write(piece.last() ? "\r\n0\r\n\r\n" : "\r\n");
+    bytes_ += piece.data().size();
+    id_ = piece.id();
+    from_ = got.node;
+    if (piece.last()) other_end().end_stream();
+  }
+
+  std::uint64_t id_ = 0;  // pb::Backup.id
+  std::uint64_t bytes_ = 0;
+  node_id from_;
+};
+
+}  // namespace
+
+std::unique_ptr<exchange> make_image_upload(upload_plan plan, repl::port& node,
+                                            client_end& client) {
+  return std::make_unique<image_upload>(std::move(plan), node, client);
+}
+
+std::unique_ptr<exchange> make_backup_download(repl::port& node, client_end& client) {
+  return std::make_unique<backup_download>(node, client);
+}
+
+}  // namespace blixard::api
