@@ -39,6 +39,7 @@ bool agent_listens(const std::string& chardevs) {
 bool agent_reader::keeps(char c) noexcept {
   const bool is_quote = c == '"' && !escaped_;
   escaped_ = c == '\\' && !escaped_;
+  if (!text_bytes_) ++structure_bytes_;
   if (!is_quote) return !text_bytes_ || ++*text_bytes_ <= text_max_bytes;
   if (text_bytes_)
     text_bytes_.reset();
@@ -51,7 +52,8 @@ std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
   std::vector<qmp_message> out;
   for (const char c : bytes) {
     if (c == '\n') {
-      out.push_back(line_.size() < line_max_bytes ? parse_qmp(line_) : qmp_message{});
+      const bool fits = line_.size() < line_max_bytes && structure_bytes_ <= structure_max_bytes;
+      out.push_back(fits ? parse_qmp(line_) : qmp_message{});
       *this = agent_reader{};
     } else if (keeps(c) && line_.size() < line_max_bytes) {
       line_ += c;
@@ -76,8 +78,16 @@ void guest_agent::ask_first(agent_question question, agent_handler done, std::ui
   due_ms_ = now_ms;
 }
 
-void guest_agent::freeze(std::uint64_t now_ms) {
+/// A freeze or a thaw that still waits for its turn would come behind the new one, and undo it.
+void guest_agent::begin_round() {
+  ++round_;
   holds_ = true;
+  thaw_ms_.reset();
+  std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
+}
+
+void guest_agent::freeze(std::uint64_t now_ms) {
+  begin_round();
   frozen_.reset();
   ask_first(
       {.command = "guest-fsfreeze-freeze"},
@@ -87,25 +97,29 @@ void guest_agent::freeze(std::uint64_t now_ms) {
 
 void guest_agent::thaw(std::uint64_t now_ms) {
   now_ms_ = now_ms;
-  holds_ = true;
-  // A freeze that still waits for its turn would come behind this.
-  std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
+  begin_round();
   ask_thaw(thaws_max);
 }
 
 void guest_agent::ask_thaw(int tries_left) {
   ask_first(
       {.command = thaw_command, .within_ms = thaw_again_ms},
-      [this, tries_left](const agent_answer& a) {
+      [this, tries_left, round = round_](const agent_answer& a) {
+        if (round != round_) return;
         const bool is_unheard =
             !a && (a.error().code == errc::timeout || a.error().code == errc::unavailable);
         holds_ = holds_ && is_unheard && tries_left > 1;
-        if (holds_) ask_thaw(tries_left - 1);
+        if (holds_)
+          ask_thaw(tries_left - 1);
+        else if (is_unheard)  // it may be paused, or still be busy with the freeze
+          thaw_ms_ = now_ms_ + thaw_later_ms;
       },
       now_ms_);
 }
 
 void guest_agent::reset() {
+  ++round_;
+  thaw_ms_.reset();
   if (std::exchange(holds_, false) && fd_) {
     unsent_ += line_for_agent(thaw_command, {});  // nobody may be there to try again
     write();
@@ -128,13 +142,17 @@ void guest_agent::work(std::uint64_t now_ms) {
     finish(not_answered(errc::timeout, "the guest's agent does not answer"));
   }
   give_up_waiting();
+  if (thaw_ms_ && now_ms >= *thaw_ms_) {
+    thaw_ms_.reset();
+    ask_thaw(1);
+  }
   begin_next();
   write();
   if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) hang_up();
 }
 
 std::optional<std::uint64_t> guest_agent::deadline() const {
-  std::uint64_t at = due_ms_.value_or(UINT64_MAX);
+  std::uint64_t at = std::min(due_ms_.value_or(UINT64_MAX), thaw_ms_.value_or(UINT64_MAX));
   if (current_)
     at = std::min(at, current_->until_ms);
   else if (fd_ && !holds_)
@@ -159,6 +177,7 @@ void guest_agent::begin_next() {
   current_ = std::move(waiting_.front());
   waiting_.pop_front();
   current_->until_ms = now_ms_ + current_->question.within_ms;
+  lines_ = 0;
   if (in_step_) return send_question();
   auto fd = connect_unix(directory_, name_of::agent);
   if (!fd) return;  // as an agent that says nothing: who tries again does not turn in circles
@@ -191,8 +210,10 @@ void guest_agent::read() {
     if (n < 0 && errno == EINTR) continue;
     if (n < 0 && errno == EAGAIN) return;
     if (n <= 0) return hang_up();
-    const auto said = reader_.feed({block.data(), static_cast<std::size_t>(n)});
-    for (const auto& m : said) hear(m);
+    const std::string_view bytes{block.data(), static_cast<std::size_t>(n)};
+    lines_ += static_cast<std::size_t>(std::ranges::count(bytes, '\n'));
+    if (lines_ > lines_max) return hang_up();  // all VMs of the node share this thread
+    for (const auto& m : reader_.feed(bytes)) hear(m);
   }
   if (fd_) due_ms_ = now_ms_ + 1;  // a guest that talks without end keeps nobody waiting
 }

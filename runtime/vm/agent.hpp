@@ -55,6 +55,8 @@ class agent_reader {
   static constexpr std::size_t text_max_bytes = std::size_t{1536} * 1024;
   /// A longer line is garbage.
   static constexpr std::size_t line_max_bytes = 2 * text_max_bytes + 4096;
+  /// So is one with more than this outside its texts: that is what takes long to parse.
+  static constexpr std::size_t structure_max_bytes = std::size_t{512} * 1024;
 
   [[nodiscard]] std::vector<qmp_message> feed(std::string_view bytes);
 
@@ -63,6 +65,7 @@ class agent_reader {
 
   std::string line_;
   std::optional<std::size_t> text_bytes_;  // so far, inside a text
+  std::size_t structure_bytes_ = 0;
   bool escaped_ = false;
 };
 
@@ -71,7 +74,11 @@ class guest_agent {
   static constexpr std::size_t waiting_max = 32;
   static constexpr std::uint64_t idle_ms = 2000;  // then the connection ends
   static constexpr std::uint64_t thaw_again_ms = 2000;
+  /// Then others may ask again, and the thaw is tried every thaw_later_ms.
   static constexpr int thaws_max = 30;
+  static constexpr std::uint64_t thaw_later_ms = 10'000;
+  /// For one question, with what is left over from earlier ones. More end the connection.
+  static constexpr std::size_t lines_max = 128;
 
   /// `watch`: work() is to be called whenever that descriptor becomes readable or writable.
   guest_agent(std::string directory, std::function<void(int fd)> watch)
@@ -85,7 +92,7 @@ class guest_agent {
   /// Of the last freeze(). Nothing: it has not answered yet.
   [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);
-  /// From freeze() until the thaw was answered, or nobody is there to do it.
+  /// From freeze() until the thaw was answered, or was tried thaws_max times.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
   void work(std::uint64_t now_ms);
@@ -105,6 +112,7 @@ class guest_agent {
   };
 
   void ask_first(agent_question question, agent_handler done, std::uint64_t now_ms);
+  void begin_round();
   void ask_thaw(int tries_left);
   void begin_next();
   void send_question();
@@ -128,9 +136,12 @@ class guest_agent {
   std::uint64_t sync_ = 0;  // the number of this connection
   bool in_step_ = false;    // that has come back
   std::uint64_t used_ms_ = 0;
+  std::size_t lines_ = 0;  // since the last question began
 
   bool holds_ = false;
   std::optional<bool> frozen_;
+  std::uint64_t round_ = 0;  // what comes of the thaw of an earlier one does not count
+  std::optional<std::uint64_t> thaw_ms_;
 };
 
 }  // namespace blixard::vm

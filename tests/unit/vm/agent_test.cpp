@@ -41,6 +41,16 @@ TEST(agent_reader, goes_on_behind_garbage) {
   EXPECT_EQ(said[3].text, "2");
 }
 
+TEST(agent_reader, parses_no_line_of_very_many_values) {
+  const auto kind_of_list = [](std::size_t bytes) {
+    std::string line = "{\"return\":[";
+    while (line.size() < bytes) line += "1,";
+    return agent_reader{}.feed(line + "1]}\n").at(0).kind;
+  };
+  EXPECT_EQ(kind_of_list(agent_reader::structure_max_bytes - 8), qmp_kind::result);
+  EXPECT_EQ(kind_of_list(agent_reader::structure_max_bytes + 8), qmp_kind::garbage);
+}
+
 struct agent_channel : ::testing::Test {
   test::temp_dir dir;
   unique_fd listener = listen_unix(dir.path(), name_of::agent).value();
@@ -73,6 +83,15 @@ struct agent_channel : ::testing::Test {
     say("\"left over\"");
     EXPECT_EQ(heard(), "");
     say(sync["arguments"]["id"].dump());
+  }
+  /// The agent takes the freeze, and says nothing until the snapshot has stopped waiting for it.
+  void hangs_in_freeze() {
+    channel.freeze(now_ms);
+    greet();
+    EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+    channel.work(now_ms = channel.deadline().value());
+    channel.thaw(now_ms);
+    for (; channel.holds_guest(); (void)heard()) now_ms = channel.deadline().value();
   }
   static std::string asked(const std::string& command) {
     return "{\"execute\":\"" + command + "\"}\n";
@@ -128,6 +147,56 @@ TEST_F(agent_channel, freezes_before_all_who_wait_and_lets_them_wait_for_the_tha
   EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
   say("1");
   EXPECT_EQ(heard(), asked("a"));
+}
+
+TEST_F(agent_channel, thaws_a_guest_however_late_its_agent_comes_back) {
+  hangs_in_freeze();
+  for (const auto until_ms = now_ms + 600'000; now_ms < until_ms; (void)heard())
+    now_ms = channel.deadline().value();
+  while (channel.deadline().value() != now_ms + guest_agent::thaw_later_ms) {
+    now_ms = *channel.deadline();
+    (void)heard();
+  }
+  now_ms += guest_agent::thaw_later_ms;
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  say("1");
+  channel.work(now_ms);
+  channel.work(now_ms + guest_agent::idle_ms);
+  EXPECT_FALSE(channel.deadline());
+}
+
+TEST_F(agent_channel, does_not_take_a_late_thaw_for_that_of_the_next_freeze) {
+  hangs_in_freeze();
+  now_ms = channel.deadline().value();
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  channel.freeze(now_ms);
+  say("1");
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+  EXPECT_TRUE(channel.holds_guest());
+}
+
+TEST_F(agent_channel, owes_no_thaw_to_a_guest_that_has_ended) {
+  hangs_in_freeze();
+  channel.work(now_ms = channel.deadline().value());
+  channel.reset();
+  channel.work(now_ms);
+  EXPECT_FALSE(channel.deadline());
+}
+
+TEST_F(agent_channel, hangs_up_on_an_agent_that_floods_it) {
+  for (const std::size_t more : {0U, 1U}) {
+    ask("a");
+    greet();  // two lines, and the answer is a third
+    EXPECT_EQ(heard(), asked("a"));
+    const std::string noise(guest_agent::lines_max - 3 + more, '\n');
+    ::send(line.get(), noise.data(), noise.size(), MSG_NOSIGNAL);
+    say("1");
+    channel.work(now_ms);
+    channel.work(now_ms = channel.deadline().value());
+  }
+  EXPECT_EQ(answers, (texts{"1", "timeout"}));
 }
 
 TEST_F(agent_channel, lets_only_so_many_wait_and_tells_them_when_the_guest_ends) {
