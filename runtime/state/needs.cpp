@@ -217,7 +217,8 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   if (!request.without().process().env().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "--env");
   of_everybody(request.spec(), j);
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());
-  if (vm && !vm->spec().process().argv().empty() && request.spec().health().port() != 0)
+  const auto& check = request.spec().health();
+  if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
     j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
   const auto& fields = request.fields();
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())

@@ -154,9 +154,9 @@ TEST_F(checked_vm, is_entered_by_its_operators_and_a_process_is_checked_by_admin
     EXPECT_EQ(code_for("sam"), errc::not_found);
   }
   EXPECT_EQ(set("kind: TCP port: 22", "who { name: 'olga' }"), "");
-  EXPECT_THAT(
-      does("vm_set { name: 'p' spec { health { kind: TCP port: 22 } } } who { name: 'olga' }"),
-      ::testing::HasSubstr("--health of a process of the host"));
+  for (const std::string check : {"kind: TCP port: 22", "path: '/other'"})
+    EXPECT_THAT(does("vm_set { name: 'p' spec { health { " + check + " } } } who { name: 'olga' }"),
+                ::testing::HasSubstr("--health of a process of the host"));
 }
 
 }  // namespace
