@@ -198,6 +198,9 @@ result_schemas::result_schemas() {
 void result_schemas::add_what_no_sample_shows() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
+  // Only of what is not UTF-8.
+  for (const auto* key : {"stdout_base64", "stderr_base64"})
+    named_["Output"]["properties"][key] = text;
   // Lists that are put together from several answers, or leave some of one out.
   const auto add_list = [&](const char* command, const char* key, std::string_view name) {
     const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));

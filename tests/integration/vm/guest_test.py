@@ -13,6 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
+from api import Api, misfits  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
 QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
@@ -52,10 +53,17 @@ class Processes(Case):
         page.touch()
         moved = becomes(cluster, "web", "well")
         self.assertGreaterEqual(moved["crashes"], 2)
+        kinds = [e["kind"] for e in cluster.ok("event", "list", "--vm", "web")["events"] if "well" in e["kind"]]
+        self.assertEqual((kinds[:2], kinds[-1]), (["vm.well", "vm.unwell"], "vm.well"))
 
         cluster.ok("node", "drain", str(moved["node"]), "--force", timeout=PATIENCE)
         self.assertEqual(cluster.ok("vm", "show", "web")["health"]["state"], "well")
         self.assertIn("is a process", cluster.ctl("vm", "exec", "web", "true")[1]["error"]["message"])
+        api = Api(cluster[0].url)
+        self.addCleanup(api.close)
+        self.assertIn("is a process", api.post("vm/exec", name="web", command=["true"]).body["error"]["message"])
+        not_utf8 = {"stdout": "\ufffd", "stdout_base64": "/w==", "stderr": "\ufffd", "stderr_base64": "/w=="}
+        self.assertEqual(misfits(api.description(), {"$ref": "Output"}, not_utf8), [])
 
 
 class Guest(Case):
