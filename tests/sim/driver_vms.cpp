@@ -4,8 +4,12 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/removals.hpp"
+#include "messages/vm_health.hpp"
+#include "runtime/state/health.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "tests/sim/driver.hpp"
+#include "tests/sim/failure.hpp"
 
 namespace blixard::sim {
 namespace {
@@ -21,6 +25,15 @@ std::string drawn_id(dice& d) {
 void act(const pb::Vm& vm, pb::VmActionKind what, pb::Command& out) {
   out.mutable_vm_action()->set_name(vm.spec().name());
   out.mutable_vm_action()->set_action(what);
+}
+
+/// Reports about its health come late, twice, and from nodes that it has left.
+void check_health_of(const pb::Vm& vm) {
+  const bool may_have_it = vm.health() == pb::HEALTH_UNWELL ? vm.phase() != pb::PHASE_STOPPED
+                                                            : vm.phase() == pb::PHASE_RUNNING;
+  if (vm.health() != pb::HEALTH_UNKNOWN && !(may_have_it && has_health_check(vm.spec())))
+    throw failure("health", vm.spec().name() + " is " + std::string{health_name(vm.health())} +
+                                " in " + pb::Phase_Name(vm.phase()));
 }
 
 }  // namespace
@@ -65,6 +78,7 @@ void driver::look_after_vms() {
     one.set_vm(vm->id());
     one.set_generation(vm->generation());
     one.set_phase(pb::PHASE_RUNNING);
+    one.set_health(static_cast<pb::Health>(ticks_ / 10 % pb::Health_ARRAYSIZE));
     if (vm->desired() == pb::DESIRED_DELETED) {
       where_.end_vm(vm->id());
       if (!vm->has_trashing()) remove_file(disk.id());
@@ -134,6 +148,7 @@ void driver::own_vms() {
   for (std::uint64_t i = 0; i < owned; ++i) {
     const std::string name = "db" + std::to_string(i);
     const auto vm = machine().vm("default", name);
+    if (vm) check_health_of(*vm);
     pb::Command c;
     if (!vm && !chance.one_in(3) && use_trash(name, c)) {
       // It has said what is to be done.
@@ -143,6 +158,10 @@ void driver::own_vms() {
       spec.set_disk_bytes(1ULL << 20);
       spec.set_backend(pb::BACKEND_PROCESS);
       spec.mutable_process()->add_argv("/bin/true");
+      if (i == 0 && machine().inventory()->level >= state::health_level) {
+        spec.mutable_health()->set_kind(pb::HealthCheck::TCP);
+        spec.mutable_health()->set_port(1);
+      }
       c.mutable_vm_create()->set_uuid(drawn_id(chance));
       c.mutable_vm_create()->set_disk_id(drawn_id(chance));
     } else if (vm->desired() == pb::DESIRED_STOPPED) {  // so it comes back from the trash
