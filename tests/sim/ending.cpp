@@ -36,8 +36,10 @@ void world::end() {
     clients_->final_read(key, values[key], now_);
   check_histories();
   const auto healed = leader()->machine().applied_index();
-  for (const auto until = now_ + patience;
-       tasks_ && generation() == 0 && tasks_->has_job_of(healed); step())
+  // Jobs go on, and may grow the state faster than a slow snapshot brings it to a job's node.
+  const bool all_catch_up = generation() == 0 && settings_.snapshot_rate == 0;
+  for (const auto until = now_ + patience; tasks_ && all_catch_up && tasks_->has_job_of(healed);
+       step())
     if (now_ > until) throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
   expect_foreseen_failure();
 }
