@@ -4,7 +4,7 @@ import { icon } from './icons.js';
 
 /** @param {{title: string, run: () => void, danger?: boolean, disabled?: boolean, note?: string}[]} items */
 export function menu(title, items) {
-  return h('details.menu', { onkeydown, onfocusout: closeIfLeft },
+  return h('details.menu', { onkeydown, ontoggle: reveal, onfocusout: closeIfLeft },
     h('summary', title, icon('down')),
     h('div', { onmousedown: event => event.preventDefault() }, items.map(item => h('button.plain', {
       key: item.title,
@@ -16,6 +16,8 @@ export function menu(title, items) {
       },
     }, h('span', item.title), item.note && h('code', item.note)))));
 }
+
+const reveal = ({ target }) => target.open && target.lastChild.scrollIntoView({ block: 'nearest' });
 
 function close(details) {
   details.open = false;
