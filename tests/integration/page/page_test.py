@@ -21,6 +21,12 @@ from scene import VMS, Scene  # noqa: E402
 PICTURES = "--pictures" in sys.argv
 DESK, PHONE = (1280, 800), (390, 800)
 MARKUP = "<img src=x onerror=alert(1)>\"'ü"
+LOSE_FIRST_ANSWER = """
+    let changes = 0;
+    window.realFetch = window.fetch;
+    window.fetch = (url, options) => realFetch(url, options).then(answer =>
+      options?.method === 'POST' && !changes++ ? Promise.reject(new Error('lost')) : answer);
+"""
 
 
 class Stories(unittest.TestCase):
@@ -152,6 +158,49 @@ class Stories(unittest.TestCase):
         b.click("Undelete")
         b.sees("^stopped", ".standing")
         self.assertEqual(self.scene.vm("staging")["labels"]["env"], "staging")
+
+    def test_of_two_deleted_vms_with_one_name_the_chosen_one_is_taken_back(self):
+        b = self.b
+        for memory in ("100M", "200M"):
+            self.scene.shell(f"blixard vm create old --stopped --memory {memory} --tenant crm")
+            self.scene.shell("blixard vm delete old --tenant crm")
+            self.scene.shell("blixard wait vm old --for deleted --tenant crm")
+        self.open("activity")
+        b.sees(r"^crm/old deleted .* crm/old deleted", ".things")
+        b.click("Undelete", ".things li:nth-child(2) button")
+        b.click("Undelete")
+        self.addCleanup(self.scene.shell, "blixard vm delete old --now --tenant crm")
+        b.sees("Size 1 vCPU, 100 MiB", "main")
+
+    def test_namesakes_are_told_apart_by_tenant_and_a_second_try_does_nothing_twice(self):
+        b = self.b
+        for tenant in ("crm", "default", "shop"):
+            self.scene.shell(f"blixard vm create twin --tenant {tenant} --stop-timeout 1 --label of={tenant == 'crm'}")
+            self.addCleanup(self.scene.shell, f"blixard vm delete twin --now --tenant {tenant}")
+        self.open("vm/default/twin")
+        b.click("Stop")
+        b.sees("^blixard vm stop twin$", "dialog .command pre")
+        self.assertNotIn("--tenant", b.text("dialog"))
+        self.open("vms?q=twin+of=False+running")
+        b.sees("^shop/twin twin$", ".rows .of-name")
+        b.run(LOSE_FIRST_ANSWER)
+        self.addCleanup(b.run, "window.fetch = window.realFetch")
+        b.click("Choose all")
+        b.click("Restart")
+        b.click("Restart")
+        b.sees("It may have been done", "dialog")
+        b.click("Restart")
+        b.sees("2 VMs: told to restart", ".toasts")
+        told = self.scene.shell("blixard event list --name twin --kind vm.restart")["events"]
+        self.assertEqual(sorted(event["tenant"] for event in told), ["default", "shop"])
+
+    def test_a_search_for_a_host_or_a_label_finds_no_longer_one(self):
+        script = """const [queries, done] = arguments, exact = ['host-12', 'env=production'];
+            import('/lib/find.js').then(({ found }) => done(queries.filter(query =>
+              found(query, [{ exact, text: ['web', ...exact].join(' ') }], ['host-1', 'host-12']).length)));"""
+        finding = ["host-12", "host", "env=production", "env=", "prod"]
+        queries = [*finding, "host-1", "env=prod"]
+        self.assertEqual(self.b.call("/execute/async", {"script": script, "args": [queries]}), finding)
 
     def test_a_host_is_drained_after_a_look_at_what_would_happen(self):
         b = self.b

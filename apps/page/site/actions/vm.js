@@ -1,16 +1,18 @@
 // What else can be done to one VM: its settings, its host, its guest, its disks and snapshots.
+import { asked } from '../data/asked.js';
 import { fullName, hostName, reference } from '../data/cluster.js';
 import { now } from '../data/live.js';
-import { sizeFlag } from '../lib/format.js';
+import { sizeFlag, some } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h } from '../lib/view.js';
 import { openDialog } from '../parts/dialog.js';
 import { openForm } from '../parts/form.js';
-import { commandBox } from '../parts/prose.js';
+import { commandBox, prose } from '../parts/prose.js';
 import { sayDone } from '../parts/run.js';
 import { openCreate } from './create.js';
 
 const tenantOf = ({ tenant }) => tenant === 'default' ? {} : { tenant };
+const tenantFlag = ({ tenant }) => tenant === 'default' ? [] : ['--tenant', tenant];
 
 export const edit = vm => openForm('vm set', {
   title: `Change ${fullName(vm)}`,
@@ -39,23 +41,33 @@ export const edit = vm => openForm('vm set', {
 });
 
 /** The form of a command about that VM, which it calls `member`. */
-const about = (vm, name, title, member = 'name', values = {}) => openForm(name, {
+const about = (vm, name, title, member = 'name', options = {}) => openForm(name, {
   title: `${title}: ${fullName(vm)}`,
+  button: title.split(' ')[0],
   targets: [reference(vm, member)],
   without: ['tenant', 'label'],
-  values,
+  ...options,
 });
 
-export const attach = vm => about(vm, 'disk attach', 'Attach a disk', 'vm');
+export const attach = vm => about(vm, 'disk attach', 'Attach a disk', 'vm', { preview: () => freeDisks(vm) });
+
+function freeDisks({ tenant }) {
+  const free = asked('disk list', { fields: 'name,tenant,what,vm' }).value?.disks
+    .filter(disk => disk.what === 'disk' && disk.tenant === tenant && !disk.vm).map(disk => disk.name);
+  const create = ['disk create data --size 10G', ...tenantFlag({ tenant })].join(' ');
+  return h('p.quiet', free && [
+    free.length ? `These belong to no VM: ${some(free, 8)}.` : 'Every disk belongs to a VM.',
+    prose(` \`${create}\` makes a new one.`)]);
+}
 
 export function takeSnapshot(vm) {
   const minute = new Date(now()).toISOString().slice(0, 16).replace('T', '-').replace(':', '');
-  about(vm, 'snapshot create', 'Take a snapshot', 'vm', { snapshot: `${vm.name}@${minute}` });
+  about(vm, 'snapshot create', 'Take a snapshot', 'vm', { values: { snapshot: `${vm.name}@${minute}` } });
 }
 
 /** The browser cannot hand the node a file of the user's machine. */
 function inShell(vm, title, words) {
-  const line = ['blixard', words, ...Object.values(tenantOf(vm)).flatMap(tenant => ['--tenant', tenant])].join(' ');
+  const line = ['blixard', words, ...tenantFlag(vm)].join(' ');
   openDialog(title, () => h('div.scrolls',
     h('p.quiet', 'This command works with files of your machine. Run it in a shell there.'), commandBox(line)));
 }
@@ -83,27 +95,32 @@ export function moreFor(vm) {
 
 export function forDisk(vm, disk) {
   const name = disk.name || vm.name;
-  const form = (title, command) => ({
+  const form = (title, command, button) => ({
     title,
     note: command,
-    run: () => about({ tenant: vm.tenant, name }, command, title, 'disk'),
+    run: () => about({ tenant: vm.tenant, name }, command, title, 'disk', { button }),
   });
-  return [form('Make larger', 'disk set'), form('Compare its copies', 'disk verify'), form('Detach', 'disk detach')];
+  return [
+    form('Make larger', 'disk set', 'Change'),
+    form('Compare its copies', 'disk verify', 'Compare'),
+    form('Detach', 'disk detach', 'Detach'),
+  ];
 }
 
 export function forSnapshot(vm, snapshot) {
-  const form = (title, command, target) => ({
+  const form = (title, command, target, text) => ({
     title,
     note: command,
     danger: true,
     run: () => openForm(command, {
-      title: `${title} ${snapshot.name}?`, button: title, danger: true, targets: [target], without: ['tenant'],
+      title: `${title} ${snapshot.name}?`, text, button: title, danger: true, targets: [target], without: ['tenant'],
     }),
   });
   const clone = () => openCreate({ image: snapshot.name, ...tenantOf(vm) });
   return [
     { title: 'Create a VM from it', note: 'vm create', run: clone },
-    form('Restore', 'snapshot restore', { ...reference(vm, 'vm'), snapshot: snapshot.name }),
+    form('Restore', 'snapshot restore', { ...reference(vm, 'vm'), snapshot: snapshot.name },
+      `All that ${fullName(vm)} has written to its disks since then is lost. It has to be stopped.`),
     form('Delete', 'snapshot delete', { snapshot: snapshot.name, ...tenantOf(vm) }),
   ];
 }

@@ -1,7 +1,7 @@
 // What can be done to one VM or to a thousand alike: start, stop, restart, pause, resume, delete.
 import { fullName, reference } from '../data/cluster.js';
 import { capital, count, some } from '../lib/format.js';
-import { go, here, listLink, vmLink } from '../lib/route.js';
+import { go, here, link, listLink, vmLink } from '../lib/route.js';
 import { openForm } from '../parts/form.js';
 import { runNow, sayDone } from '../parts/run.js';
 
@@ -35,7 +35,7 @@ export function act(verb, vms) {
     text: vms.length > 1 ? some(vms.map(fullName), 8) : '',
     button: capital(verb),
     targets: byTenant(vms),
-    without: ['label'],
+    without: ['label', 'tenant'],
     danger: isDelete,
     confirm: isDelete && vms.length > 1 ? String(vms.length) : '',
     done: (_, line, values) => isDelete ? deleted(vms, line, values) : sayDone(told, line),
@@ -45,13 +45,15 @@ export function act(verb, vms) {
 function deleted(vms, line, { now }) {
   const undo = vms.length === 1 && !now ? { title: 'Undo', run: () => undelete(vms[0]) } : undefined;
   sayDone(`${subject(vms)}: deleted`, line, undo);
-  if (here().path[0] === 'vm') go(listLink());
+  if (link(here().path) === vmLink(vms[0])) go(listLink());
 }
 
+/** The trash may have several VMs of one name: `id` says which. */
 export const undelete = vm => openForm('vm undelete', {
   title: `Take ${fullName(vm)} back?`,
   button: 'Undelete',
-  targets: [reference(vm)],
+  targets: [{ ...reference(vm), id: vm.id }],
+  without: ['tenant'],
   done: (back, line) => {
     sayDone(`${fullName(back)} is back`, line);
     go(vmLink(back));

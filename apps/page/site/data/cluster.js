@@ -43,9 +43,13 @@ export function hosts() {
 
 let named = { nodes: null, names: new Map() };
 
+/** Hosts that share a name go by their numbers: a command could not tell them apart. */
 function names() {
   const nodes = nodeList().value?.nodes;
-  if (nodes !== named.nodes) named = { nodes, names: new Map(nodes?.map(node => [node.id, node.name])) };
+  const hasOwnName = node => !nodes.some(other => other !== node && other.name === node.name && other.state !== 'left');
+  if (nodes !== named.nodes) {
+    named = { nodes, names: new Map(nodes?.map(node => [node.id, hasOwnName(node) ? node.name : ''])) };
+  }
   return named.names;
 }
 
@@ -63,5 +67,7 @@ export const reference = ({ tenant, name }, member = 'name') =>
 
 /** Its phase, unless it runs and fails its health check. */
 export const vmState = vm => vm.phase === 'running' && vm.health?.state === 'unwell' ? 'unwell' : vm.phase;
+
+export const vmSince = vm => vmState(vm) === 'unwell' ? vm.health.since_ms : vm.phase_ms;
 
 export const vmReason = vm => withHostNames(vm.reason || (vm.health?.reason ?? ''));

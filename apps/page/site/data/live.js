@@ -89,7 +89,8 @@ async function connect() {
 /** Nothing that one user has seen stays in the page for the next. */
 function signedOut() {
   if (live.who) location.reload();
-  live.who = null;
+  live.who = live.who ? undefined : null;  // nobody is to type into a page that is about to go
+  commands.clear();
 }
 
 export async function signIn(token) {

@@ -6,9 +6,13 @@
  *
  * @param {string} query
  * @param {{exact: string[], text: string}[]} rows `exact`: state, host and labels; `text`: all of it; in lower case
+ * @param {string[]} hosts the names of all, also of those that have no VM
  */
-export function found(query, rows) {
-  const tests = query.toLowerCase().split(/\s+/).filter(Boolean).map(word =>
-    rows.some(row => row.exact.includes(word)) ? row => row.exact.includes(word) : row => row.text.includes(word));
+export function found(query, rows, hosts) {
+  const tests = query.toLowerCase().split(/\s+/).filter(Boolean).map(word => {
+    if (/.=./.test(word)) return row => ` ${row.text} `.includes(` ${word} `);  // a value may have several words
+    if (hosts.includes(word) || rows.some(row => row.exact.includes(word))) return row => row.exact.includes(word);
+    return row => row.text.includes(word);
+  });
   return rows.filter(row => tests.every(fits => fits(row)));
 }

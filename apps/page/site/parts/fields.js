@@ -25,7 +25,7 @@ export function valueOf(field, typed) {
 function suggestions({ name }) {
   const listed = (command, key) => asked(command, { fields: 'name' }).value?.[key].map(item => item.name);
   if (['node', 'to', 'fail', 'drain'].includes(name)) return hosts()?.map(host => host.name);
-  if (['vm', 'like'].includes(name)) return vms()?.map(vm => vm.name);
+  if (['vm', 'like'].includes(name)) return [...new Set(vms()?.map(vm => vm.name))];
   if (name === 'tenant') return [...new Set(vms()?.map(vm => vm.tenant))];
   if (name === 'image') return listed('image list', 'images');
   return name === 'network' ? listed('network list', 'networks') : null;

@@ -12,6 +12,7 @@ import { commandBox } from './prose.js';
 import { refusal } from './refusal.js';
 import { hasContent, resultView } from './result.js';
 import { linesOf, sayDone, sayFailed, sendAll } from './run.js';
+import { toast } from './toasts.js';
 
 const FIRST_MAX = 6;
 /** These are answered when their work begins. */
@@ -22,6 +23,7 @@ const GO_ON = ['vm move', 'disk verify', 'node drain'];
  * @property {string} [title]
  * @property {string} [text]       below the title; otherwise the command's summary
  * @property {string} [button]
+ * @property {string} [dismiss]    the other button
  * @property {object[]} [targets]  members that the form does not ask for; the command is sent once for each
  * @property {object} [values]     filled in
  * @property {object} [current]    what holds now: shown in empty fields, in the place of the defaults
@@ -43,7 +45,9 @@ export function openForm(name, options = {}) {
     fields.filter((field, i) => !field.isRare && i < FIRST_MAX || field.name in values);
   const typed = Object.fromEntries(Object.entries(values).map(([member, value]) =>
     [member, Array.isArray(value) ? value.map(quoted).join(' ') : value]));
-  const form = { ...options, command, targets, fields, first, typed, confirmed: '', showsAll: false, close: null };
+  const form = {
+    ...options, command, targets, fields, first, typed, keys: new Map(), confirmed: '', showsAll: false, close: null,
+  };
   form.close = openDialog(options.title ?? name, () => formView(form));
   if (command.reads && !fields.some(field => field.required) && !trouble()) submit(form);
 }
@@ -61,9 +65,10 @@ async function submit(form) {
   const line = linesOf(command.name, requests);
   Object.assign(form, { busy: true, failure: null, result: null });
   try {
-    const result = await sendAll(command.name, requests);
+    const result = await sendAll(command.name, requests, form.keys);
     if (!form.done && (command.reads || hasContent(result))) {
       form.result = result;
+      if (form.isClosed && !command.reads) toast(() => [resultView(result), commandBox(line)], { stays: true });
     } else {
       form.close();
       if (form.done) form.done(result, line, requests[0]);
@@ -108,7 +113,8 @@ function formView(form) {
       commandBox(linesOf(command.name, requestsOf(form))),
       h('div.buttons',
         trouble() && h('small', `${trouble().title}.`),
-        h('button', { type: 'button', onclick: form.close }, form.busy || form.result ? 'Close' : 'Cancel'),
+        h('button', { type: 'button', onclick: form.close },
+          form.busy || form.result ? 'Close' : form.dismiss ?? 'Cancel'),
         h('button.primary', {
           class: form.danger && 'danger',
           disabled: !isReady && !form.busy,

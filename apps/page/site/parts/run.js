@@ -8,30 +8,31 @@ import { commandBox } from './prose.js';
 import { refusal } from './refusal.js';
 import { toast } from './toasts.js';
 
-/** The last change whose outcome is not known. Sent again, it gets the same key, and so is done only once. */
-let uncertain = { line: '', key: '' };
-
-async function send(name, values) {
+/** `keys` keeps the idempotency key of a change that was done, or may have been. */
+async function send(name, values, keys) {
   if (commands.get(name).reads) return read(name, values);
-  const line = JSON.stringify([name, values]);
-  const key = uncertain.line === line ? uncertain.key : newKey();
-  uncertain = { line: '', key: '' };
+  const request = JSON.stringify(values);
+  if (!keys.has(request)) keys.set(request, newKey());
   try {
-    return await change(name, values, key);
+    return await change(name, values, keys.get(request));
   } catch (failure) {
-    if (failure.mayHaveHappened) uncertain = { line, key };
+    if (!failure.mayHaveHappened) keys.delete(request);
     throw failure;
   } finally {
     changed();
   }
 }
 
-/** One request for each of `requests`. All are tried; the first failure is thrown. Returns the last result. */
-export async function sendAll(name, requests) {
+/**
+ * One request for each of `requests`. All are tried; the first failure is thrown. Returns the last result.
+ * Another try with the same `keys` does nothing twice.
+ */
+export async function sendAll(name, requests, keys = new Map()) {
   let result;
   let first;
-  for (const values of requests) result = await send(name, values).catch(failure => void (first ??= failure));
+  for (const values of requests) result = await send(name, values, keys).catch(failure => void (first ??= failure));
   if (first) throw first;
+  keys.clear();
   return result;
 }
 

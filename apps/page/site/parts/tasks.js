@@ -11,7 +11,11 @@ import { prose } from './prose.js';
 const SHOWN_MAX = 20;
 
 const cancel = task => openForm('task cancel', {
-  title: `Cancel: ${withHostNames(task.what)}?`, button: 'Cancel the task', danger: true, targets: [{ id: task.id }],
+  title: `Cancel: ${withHostNames(task.what)}?`,
+  button: 'Cancel the task',
+  dismiss: 'Let it go on',
+  danger: true,
+  targets: [{ id: task.id }],
 });
 
 export const taskList = tasks => h('ul.tasks',
@@ -21,6 +25,7 @@ export const taskList = tasks => h('ul.tasks',
       h('small', [task.by && `by ${task.by}`, task.since_ms && `for ${duration(now() - task.since_ms)}`]
         .filter(Boolean).join(', ')),
       task.waits.map(wait => h('p.quiet', prose(wait.text)))),
-    task.percent === null ? h('small', task.progress) : meter('Done', task.percent, 100, task.progress),
+    task.percent !== null ? meter('Done', task.percent, 100, task.progress)
+      : task.progress !== '-' && h('small', task.progress),
     task.id && !task.cancelled && changeButton('Cancel', () => cancel(task), 'small'))),
   tasks.length > SHOWN_MAX && h('li.quiet', `and ${count(tasks.length - SHOWN_MAX, 'more task')}`));

@@ -18,7 +18,7 @@ const FILTERS = { '': ['All', {}], refused: ['Refused', { failed: true }], hosts
 
 export function activity() {
   const underWay = tasks() ?? [];
-  const deleted = asked('trash list', { limit: 1000 }).value?.vms ?? [];
+  const deleted = asked('trash list', { limit: DELETED_MAX + 1 }).value?.vms ?? [];
   return {
     title: 'Activity',
     content: [
@@ -33,8 +33,9 @@ export function activity() {
 
 const trash = deleted => card('Deleted VMs that can be taken back',
   deleted.length > DELETED_MAX && h('small', `the last ${DELETED_MAX}`),
-  h('ul.things', deleted.toSorted((a, b) => b.deleted_ms - a.deleted_ms).slice(0, DELETED_MAX).map(vm => h('li',
-    h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ', h('small', `deleted ${clock(vm.deleted_ms)}`)),
+  h('ul.things', deleted.slice(0, DELETED_MAX).map(vm => h('li', { key: vm.id },
+    h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ',
+      h('small', `deleted ${clock(vm.deleted_ms)}, kept until ${clock(vm.kept_until_ms)}`)),
     changeButton('Undelete', () => undelete(vm), 'small')))));
 
 function events() {

@@ -2,7 +2,7 @@
 import { edit, moreFor } from '../actions/vm.js';
 import { APPLIES, act, undelete } from '../actions/vms.js';
 import { asked } from '../data/asked.js';
-import { fullName, hostName, reference, tasks, vmReason, vmState } from '../data/cluster.js';
+import { fullName, hostName, reference, tasks, vmReason, vmSince, vmState } from '../data/cluster.js';
 import { now } from '../data/live.js';
 import { capital, duration } from '../lib/format.js';
 import { link, listLink } from '../lib/route.js';
@@ -48,7 +48,7 @@ function standing(vm) {
   const host = hostName(vm.node);
   return h('p.standing', state(vmState(vm)),
     host && h('span', 'on ', h('a', { href: link(['vms'], { q: host }) }, host)),
-    vm.phase_ms > 0 && h('span.quiet', `for ${duration(now() - vm.phase_ms)}`),
+    vmSince(vm) > 0 && h('span.quiet', `for ${duration(now() - vmSince(vm))}`),
     vm.reason && !TROUBLE[vmState(vm)] && h('span.quiet', '· ', prose(vm.reason)));
 }
 
@@ -89,8 +89,8 @@ function history(vm) {
 
 function absent(wanted, failure) {
   if (failure.code !== 'not_found') return refusal(failure);
-  const isInTrash = asked('trash list').value?.vms.some(vm => fullName(vm) === fullName(wanted));
-  const text = isInTrash ? 'This VM was deleted. It can still be taken back.' : 'There is no such VM.';
-  const wayBack = isInTrash && changeButton('Undelete', () => undelete(wanted), 'small');
+  const deleted = asked('trash list').value?.vms.find(vm => fullName(vm) === fullName(wanted));
+  const text = deleted ? 'This VM was deleted. It can still be taken back.' : 'There is no such VM.';
+  const wayBack = deleted && changeButton('Undelete', () => undelete(deleted), 'small');
   return [h('div.notice.idle', h('p.help', text, wayBack)), history(wanted)];
 }

@@ -1,6 +1,6 @@
 // Which VMs are called so, have this label, state or host? Only the rows in view are in the document.
 import { APPLIES, act } from '../actions/vms.js';
-import { fullName, hasMoreVms, hostName, hosts, vmReason, vmState, vms } from '../data/cluster.js';
+import { fullName, hasMoreVms, hostName, hosts, vmReason, vmSince, vmState, vms } from '../data/cluster.js';
 import { now } from '../data/live.js';
 import { copiesOut } from '../data/needs.js';
 import { found } from '../lib/find.js';
@@ -19,7 +19,7 @@ const ORDERS = {
   host: (a, b) => natural(a.host, b.host),
   size: (a, b) => a.vm.memory_bytes - b.vm.memory_bytes || a.vm.vcpus - b.vm.vcpus,
   labels: null,
-  since: (a, b) => b.vm.phase_ms - a.vm.phase_ms,
+  since: (a, b) => vmSince(b.vm) - vmSince(a.vm),
 };
 
 const chosen = new Set();  // ids
@@ -50,7 +50,8 @@ function rows() {
   if (!isSame(from, listed.from)) {
     if (q !== listed.from[1]) cursor = 0;
     const key = sort.replace('-', '');
-    const sorted = found(q, allRows()).sort(Object.hasOwn(ORDERS, key) && ORDERS[key] || ORDERS.name);
+    const sorted = found(q, allRows(), hosts().map(host => host.name))
+      .sort(Object.hasOwn(ORDERS, key) && ORDERS[key] || ORDERS.name);
     listed = { from, rows: sort.startsWith('-') ? sorted.reverse() : sorted };
     cursor = Math.max(0, Math.min(cursor, sorted.length - 1));
   }
@@ -167,7 +168,7 @@ function row({ vm, state: word, host }, at) {
   cell('host', host),
   cell('size', `${count(vm.vcpus, 'vCPU')}, ${size(vm.memory_bytes)}`),
   cell('labels', labelLinks(vm.labels, -1)),
-  cell('since', vm.phase_ms > 0 && duration(now() - vm.phase_ms)));
+  cell('since', vmSince(vm) > 0 && duration(now() - vmSince(vm))));
 }
 
 /** Returns whether the key was one of the list's. `searching`: it was pressed in the search field. */
