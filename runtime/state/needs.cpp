@@ -305,8 +305,8 @@ void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {
   j.takes(pb::ROLE_ADMIN, everywhere, q.has_backup() ? "`cluster backup`" : "`cluster rekey`");
 }
 
-void any_operator(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
-  j.takes_somewhere(pb::ROLE_OPERATOR, "work with images");
+void any_operator(const tables& /*t*/, const pb::Query& q, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, q.has_trial() ? "trying a change" : "work with images");
 }
 
 void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
