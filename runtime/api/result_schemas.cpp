@@ -201,6 +201,8 @@ void result_schemas::add_what_no_sample_shows() {
   // Only of what is not UTF-8.
   for (const auto* key : {"stdout_base64", "stderr_base64"})
     named_["Output"]["properties"][key] = text;
+  for (const auto* key : {"key_base64", "value_base64"}) named_["Key"]["properties"][key] = text;
+  named_["KeyList"]["properties"]["next_base64"] = text;
   // Lists that are put together from several answers, or leave some of one out.
   const auto add_list = [&](const char* command, const char* key, std::string_view name) {
     const auto item = "schemas/" + std::string(name.substr(0, name.rfind("List")));
