@@ -7,7 +7,7 @@ blixard_test(vm_test
     seed_test.cpp snapshot_test.cpp vm_clock_test.cpp
   LINK blixard_vm)
 
-blixard_test(vm_guest_test SOURCES agent_test.cpp health_test.cpp
+blixard_test(vm_agent_test SOURCES agent_test.cpp health_test.cpp
   LINK blixard_vm nlohmann_json::nlohmann_json)
 
 blixard_test(vm_supervisor_test SOURCES succession_test.cpp supervisor_test.cpp
