@@ -120,7 +120,7 @@ class RulesTest(unittest.TestCase):
         sys.dont_write_bytecode = True
         rules = importlib.util.module_from_spec(importlib.util.spec_from_loader("rules_script", loader))
         loader.exec_module(rules)
-        [block] = re.findall(r"```\n(cache .*?)```", (ROOT / "scripts/DEVELOPING.md").read_text(), re.S)
+        [block] = re.findall(r"```\n(api .*?)```", (ROOT / "scripts/DEVELOPING.md").read_text(), re.S)
         told = {line.split()[0]: set(line.replace(",", "").split()[1:]) for line in block.splitlines()}
         self.assertEqual(told, {k: v for k, v in rules.RUNTIME_MAY_INCLUDE.items() if v})
 
