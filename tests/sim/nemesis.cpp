@@ -125,8 +125,7 @@ void world::strike(fault f) {
     case fault::clock_jump:
       return jump_clock(*m);
     case fault::crash:
-    case fault::kill:
-      // Every other life ends as it should: the log's thread writes its hints then.
+    case fault::kill:  // every other life ends as it should: the log's thread writes its hints then
       if (f == fault::kill && m->where.starts % 2 == 0) m->process->settle_disk();
       return stop(*m, f == fault::crash);
     case fault::power_cut:
