@@ -269,6 +269,42 @@ void build::drop_unlisted(const invocation& list, pb::VmItems& items) {
   vms.erase(std::remove_if(vms.begin(), vms.end(), is_other), vms.end());
 }
 
+namespace {
+
+std::vector<view> vm_views() {
+  return {vm_top_view(),
+          vm_figures_view(),
+          {pb::Answer::kVmFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
+             const auto& vm = r.answer->vm();
+             return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
+           },
+           [](const command_result& r, const invocation*) { return vm_json(r.answer->vm()); }},
+          {pb::Answer::kVmsFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t columns) {
+             return vms_text(r.answer->vms(), inv, columns);
+           },
+           [](const command_result& r, const invocation*) {
+             const auto& items = r.answer->vms();
+             return page_json("vms", items.vms(), vm_json, items.truncated(), items.next());
+           }},
+          {pb::Answer::kDecisionFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             return decision_text(r.answer->decision(), r, inv);
+           },
+           [](const command_result& r, const invocation* inv) -> json {
+             return decision_json(r.answer->decision(), inv == nullptr ? "" : inv->arg(0), r.index);
+           }},
+          {pb::Answer::kLinesFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             return lines_text(r.answer->lines(), inv.has("--follow"));
+           },
+           [](const command_result& r, const invocation* inv) { return lines_json(r, inv); }}};
+}
+
+}  // namespace
+
 const noun& vm_noun() {
   static const noun all{
       .commands = {command_spec{"vm", "create", new_vm_arg, create_flags(),
@@ -311,36 +347,7 @@ const noun& vm_noun() {
                    command_spec{"vm", "explain", vm_arg, explain_flags,
                                 "say why a VM runs where it runs, or nowhere", "vm explain web",
                                 action::request, vm_explain}},
-      .views = {
-          vm_top_view(),
-          vm_figures_view(),
-          {pb::Answer::kVmFieldNumber,
-           [](const command_result& r, const invocation& inv, std::size_t) {
-             if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
-             const auto& vm = r.answer->vm();
-             return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
-           },
-           [](const command_result& r, const invocation*) { return vm_json(r.answer->vm()); }},
-          {pb::Answer::kVmsFieldNumber,
-           [](const command_result& r, const invocation& inv, std::size_t columns) {
-             return vms_text(r.answer->vms(), inv, columns);
-           },
-           [](const command_result& r, const invocation*) {
-             const auto& items = r.answer->vms();
-             return page_json("vms", items.vms(), vm_json, items.truncated(), items.next());
-           }},
-          {pb::Answer::kDecisionFieldNumber,
-           [](const command_result& r, const invocation& inv, std::size_t) {
-             return decision_text(r.answer->decision(), r, inv);
-           },
-           [](const command_result& r, const invocation* inv) -> json {
-             return decision_json(r.answer->decision(), inv == nullptr ? "" : inv->arg(0), r.index);
-           }},
-          {pb::Answer::kLinesFieldNumber,
-           [](const command_result& r, const invocation& inv, std::size_t) {
-             return lines_text(r.answer->lines(), inv.has("--follow"));
-           },
-           [](const command_result& r, const invocation* inv) { return lines_json(r, inv); }}}};
+      .views = vm_views()};
   return all;
 }
 
