@@ -237,24 +237,26 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
     if (is_healthy) out.set_nodes_healthy(out.nodes_healthy() + 1);
     if (is_healthy || node) capacity += state::from_proto(facts->capacity());
   });
+  // What waits for a node that is away uses nothing of what is there.
+  const auto counts = [&](node_id on) {
+    const auto where = on ? sm.node(on) : nullptr;
+    if (!where || (node && on != node)) return false;
+    return node || (where->state() != pb::NODE_DOWN && where->state() != pb::NODE_LEFT);
+  };
+  for (const auto& loose : sm.disks_after({}, 1000))
+    for (const auto& copy : loose->disk().copies())
+      if (counts(node_id{copy.node()})) used += {0, 0, loose->disk().bytes()};
   for (std::uint64_t id = 1; id <= sm.applied_index().value(); ++id) {
     const auto vm = sm.vm(vm_id{id});
     if (!vm) continue;
     const auto seat = state::seat_of(*vm);
-    // What waits for a node that is away uses nothing of what is there.
-    const auto counts = [&](node_id on) {
-      const auto where = on ? sm.node(on) : nullptr;
-      if (!where || (node && on != node)) return false;
-      return node || (where->state() != pb::NODE_DOWN && where->state() != pb::NODE_LEFT);
-    };
+    const auto disks = vm->spec().disk_bytes() + vm->spec().attached_bytes();
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())
-        if (node_id{copy.node()} != seat && counts(node_id{copy.node()}))
-          used += {0, 0, vm->spec().disk_bytes()};
+        if (node_id{copy.node()} != seat && counts(node_id{copy.node()})) used += {0, 0, disks};
     if (node && seat != node) continue;
     ++phases[static_cast<std::size_t>(vm->phase())];
-    if (counts(seat))
-      used += {vm->spec().vcpus(), vm->spec().memory_bytes(), vm->spec().disk_bytes()};
+    if (counts(seat)) used += {vm->spec().vcpus(), vm->spec().memory_bytes(), disks};
   }
   state::to_proto(capacity, *out.mutable_total());
   state::to_proto(used, *out.mutable_used());
