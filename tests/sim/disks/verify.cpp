@@ -53,11 +53,8 @@ void world::check_found(const copies::wish& w) const {
 /// To its end, while nothing else goes wrong.
 void world::verify_to_end(bool repair) {
   ask_to_verify(repair);
-  // Slow reads make long pauses between standstills: beside a busy guest it then has no bound.
-  const auto slow_until = now() + 120 * second;
   until(
       [&] {
-        if (now() > slow_until) reads_slowly = false;
         if (!repair && !is_whole()) throw failure(only_reads, situation());
         return !state.latest().vm.has_verifying() && is_whole();
       },
