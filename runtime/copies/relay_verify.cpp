@@ -29,9 +29,17 @@ constexpr std::uint32_t still_doublings_max = 3;
 constexpr std::uint32_t told_every_percent = 5;
 constexpr std::uint64_t told_every_ms = 1'000;
 
-/// A standstill would not wait long for what it gets late.
+/// A copy that may lag is never close behind a busy guest: the more passes, the longer a
+/// standstill.
+std::uint32_t doublings_for(const scan& s) noexcept {
+  constexpr std::uint32_t passes_for_one = 8;
+  return std::min(s.passes / passes_for_one, still_doublings_max);
+}
+
+/// A standstill would not end before the copy has what it gets late.
 bool is_close_behind(const peer& p, clock_ms now_ms) noexcept {
-  return p.late.empty() || now_ms < p.late.front().told_ms + still_first_ms;
+  return p.late.empty() ||
+         now_ms < p.late.front().told_ms + (still_first_ms << doublings_for(*p.verified));
 }
 
 bool is_unverified(const peer& p) noexcept {
@@ -77,7 +85,7 @@ void relay::verify_while_still(peer& p, clock_ms now_ms) {
     // Somebody else has asked for this one, and needs it no more.
     if (s.passes < passes_beside_guest || !looks_.empty()) return let_go_on();
     v.still_since_ms = now_ms;
-    v.still_until_ms = now_ms + (still_first_ms << v.stills_in_vain);
+    v.still_until_ms = now_ms + (still_first_ms << std::max(v.stills_in_vain, doublings_for(s)));
     v.still_looked = false;
   }
   const bool is_done = v.still_looked && looks_.empty();
