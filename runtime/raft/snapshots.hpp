@@ -33,16 +33,17 @@ class snapshots_out {
   /// long as anybody may have one and the limit allows it.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
-    for (bool any = !all_.empty(); any;) {
-      any = false;
-      for (auto& [to, out] : all_) {
-        if (!rate_.allows(now_ns)) continue;
-        const auto chunk = out.sender.next(now_ns);
-        if (!chunk) continue;
-        send(out.head, *chunk);
-        rate_.spend(chunk->data.size(), now_ns);
-        any = true;
-      }
+    // The turns go on from call to call: else the limit would be spent on the lowest ids for ever.
+    auto turn = all_.upper_bound(served_last_);
+    for (auto left = all_.size(); left != 0 && rate_.allows(now_ns); ++turn) {
+      if (turn == all_.end()) turn = all_.begin();
+      auto& out = turn->second;
+      const auto chunk = out.sender.next(now_ns);
+      left = chunk ? all_.size() : left - 1;
+      if (!chunk) continue;
+      send(out.head, *chunk);
+      rate_.spend(chunk->data.size(), now_ns);
+      served_last_ = turn->first;
     }
   }
   /// An answer to a chunk. The transfer that it is about, if that goes on at another place than it
@@ -71,6 +72,7 @@ class snapshots_out {
   chunk_limits limits_;
   byte_rate rate_;
   std::map<node_id, one> all_;
+  node_id served_last_;
 };
 
 /// The follower's side.
