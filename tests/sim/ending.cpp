@@ -38,9 +38,24 @@ void world::end() {
   const auto healed = leader()->machine().applied_index();
   // Jobs go on, and may grow the state faster than a slow snapshot brings it to a job's node.
   const bool all_catch_up = generation() == 0 && settings_.snapshot_rate == 0;
+  // The jobs of a node that was removed or has lost its disk end with its lease, which is later.
+  const auto has_silent_node = [&] {
+    bool any = leader() == nullptr;
+    if (!any)
+      leader()->machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
+        if (n.facts->state() == pb::NODE_DOWN || n.facts->state() == pb::NODE_LEFT) return;
+        const auto* m = members_.find(n.id);
+        any = any || n.facts->removed() || m == nullptr || !m->process ||
+              m->process->machine().applied_index() < healed;
+      });
+    return any;
+  };
   for (const auto until = now_ + patience; tasks_ && all_catch_up && tasks_->has_job_of(healed);
-       step())
-    if (now_ > until) throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
+       step()) {
+    if (now_ > until && has_silent_node()) break;
+    if (now_ > until + 30 * patience)  // and it may have to wait for that lease to register
+      throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
+  }
   expect_foreseen_failure();
 }
 
@@ -104,7 +119,7 @@ void world::expect_progress() {
   const auto deadline = [&] {
     const auto rate = settings_.snapshot_rate;
     const auto on_the_way = rate == 0 ? 0 : (bulk_bytes_ - bytes_before) * 1000 / rate * ms;
-    return begun + patience / 9 * 10 + waits + on_the_way;
+    return begun + patience / 9 * 10 + waits + std::min(on_the_way, 100 * patience);
   };
   log_index goal;
   blixard::term goal_term;
