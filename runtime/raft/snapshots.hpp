@@ -33,17 +33,19 @@ class snapshots_out {
   /// long as anybody may have one and the limit allows it.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
-    // The turns go on from call to call: else the limit would be spent on the lowest ids for ever.
-    auto turn = all_.upper_bound(served_last_);
-    for (auto left = all_.size(); left != 0 && rate_.allows(now_ns); ++turn) {
-      if (turn == all_.end()) turn = all_.begin();
-      auto& out = turn->second;
-      const auto chunk = out.sender.next(now_ns);
-      left = chunk ? all_.size() : left - 1;
-      if (!chunk) continue;
-      send(out.head, *chunk);
-      rate_.spend(chunk->data.size(), now_ns);
-      served_last_ = turn->first;
+    for (bool any = !all_.empty(); any;) {
+      any = false;
+      auto turn = all_.upper_bound(completed_last_);
+      for (auto left = all_.size(); left != 0; --left, ++turn) {
+        if (turn == all_.end()) turn = all_.begin();
+        auto& out = turn->second;
+        if (!rate_.allows(now_ns)) continue;
+        const auto chunk = out.sender.next(now_ns);
+        if (!chunk) continue;
+        send(out.head, *chunk);
+        rate_.spend(chunk->data.size(), now_ns);
+        any = true;
+      }
     }
   }
   /// An answer to a chunk. The transfer that it is about, if that goes on at another place than it
@@ -58,6 +60,7 @@ class snapshots_out {
              if (!sender.complete() && !sender.stalled(now_ns)) return false;
              tell(item.first,
                   sender.complete() ? report_kind::snapshot_ok : report_kind::snapshot_failed);
+             if (sender.complete()) completed_last_ = item.first;
              return true;
            }) != 0;
   }
@@ -72,7 +75,10 @@ class snapshots_out {
   chunk_limits limits_;
   byte_rate rate_;
   std::map<node_id, one> all_;
-  node_id served_last_;
+  /// The follower behind it comes first, until it has its snapshot. Shared chunk by chunk, a low
+  /// limit lets all transfers time out; with a fixed order, the last follower may never get a
+  /// chunk.
+  node_id completed_last_;
 };
 
 /// The follower's side.
