@@ -39,6 +39,8 @@ void world::end() {
   // Jobs go on, and may grow the state faster than a slow snapshot brings it to a job's node.
   const bool all_catch_up = generation() == 0 && settings_.snapshot_rate == 0;
   // The jobs of a node that was removed or has lost its disk end with its lease, which is later.
+  // Nor does a node hear an answer here while it gets from one snapshot to the next.
+  constexpr std::uint64_t far = 100;
   const auto has_silent_node = [&] {
     bool any = leader() == nullptr;
     if (!any)
@@ -46,7 +48,9 @@ void world::end() {
         if (n.facts->state() == pb::NODE_DOWN || n.facts->state() == pb::NODE_LEFT) return;
         const auto* m = members_.find(n.id);
         any = any || n.facts->removed() || m == nullptr || !m->process ||
-              m->process->machine().applied_index() < healed;
+              m->process->machine().applied_index() < healed ||
+              m->process->machine().applied_index().value() + far <
+                  leader()->machine().applied_index().value();
       });
     return any;
   };
