@@ -18,6 +18,9 @@
 #include "runtime/raft/types.hpp"
 #include "runtime/storage/data_room.hpp"
 
+namespace blixard::backups {
+class service;
+}
 namespace blixard::disks {
 class resting_copies;
 }
@@ -135,6 +138,8 @@ struct shared_facts {
   disks::resting_copies* resting = nullptr;
   /// Where this node's long work is entered, so that the cluster hears of it; null: nowhere.
   images::task_board* tasks = nullptr;
+  /// Takes this node's backups, and looks at their targets; null: not here.
+  blixard::backups::service* backup_service = nullptr;
   /// Nothing is left to be done, and the process ends: large memory need not be freed any more.
   std::atomic<bool> process_ends{false};  // writer: the node
 };

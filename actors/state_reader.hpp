@@ -121,6 +121,7 @@ class state_reader {
   void pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
   void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
   void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void about_stores(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void about_figures(const origin& from, const pb::Query& q, const frame_ptr& frame);
   void answer(const origin& to, const pb::Answer& a);

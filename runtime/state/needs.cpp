@@ -335,6 +335,18 @@ void file_read(const tables& t, const pb::Query& q, judge& j) {
   if (!may) j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that no image of yours has");
 }
 
+void store_errand(const tables& /*t*/, const pb::Query& q, judge& j) {
+  const auto& errand = q.store_errand();
+  if (errand.has_target() || errand.has_contact())
+    return j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups");
+  if (errand.has_remove())
+    return j.takes(pb::ROLE_ADMIN, tenant_or_default(errand.remove().tenant()), "`backup delete`");
+  const auto& list = errand.list();
+  const bool is_of_all = list.tenant().empty() && list.vm().empty();
+  if (is_of_all) return j.takes_somewhere(pb::ROLE_VIEWER, "`backup list`");
+  j.takes(pb::ROLE_VIEWER, tenant_or_default(list.tenant()), "`backup list`");
+}
+
 void host_certificate(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
   const auto& who = j.who();
   const bool is_invited = !who.token().empty() && who.name().empty();

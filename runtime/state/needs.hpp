@@ -56,6 +56,8 @@ void admin_of_all(const tables& t, const pb::Query& q, judge& j);
 void any_operator(const tables& t, const pb::Query& q, judge& j);
 void job_start(const tables& t, const pb::Query& q, judge& j);
 void file_read(const tables& t, const pb::Query& q, judge& j);
+/// A target that the client names is the business of admins: a node goes where it is told.
+void store_errand(const tables& t, const pb::Query& q, judge& j);
 /// An invitation; or a member, for its own key.
 void host_certificate(const tables& t, const pb::Query& q, judge& j);
 
