@@ -1,7 +1,6 @@
 // The stream of events: what leaves one, what it says, who sees it, what is kept, and how it is
 // read.
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -17,23 +16,17 @@ namespace {
 using testing::code_of;
 using ::testing::ElementsAre;
 using testing::fixture;
+using testing::from_text;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::StartsWith;
 using lines = std::vector<std::string>;
 
-template <class Message>
-Message written(const std::string& text) {
-  Message out;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
-  return out;
-}
-
 /// "root": a member. Empty: nobody says.
 pb::Who called(const std::string& name) {
   if (name.empty()) return {};
-  return written<pb::Who>(name == "root" ? "node: 1" : "name: '" + name + "' from: '10.0.0.9:5'");
+  return from_text<pb::Who>(name == "root" ? "node: 1" : "name: '" + name + "' from: '10.0.0.9:5'");
 }
 
 /// "alice vm.stop shop/web: told to stop"
@@ -61,18 +54,18 @@ struct events : ::testing::Test {
     ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
   }
   pb::Answer does(const std::string& name, const std::string& text) {
-    auto c = written<pb::Command>(text);
+    auto c = from_text<pb::Command>(text);
     if (!name.empty()) *c.mutable_who() = called(name);
     return f.run(c);
   }
   void change_members(const std::string& change, const std::string& context) {
-    auto c = written<pb::ConfChange>(change);
-    c.set_context(written<pb::NodeAddress>(context).SerializeAsString());
+    auto c = from_text<pb::ConfChange>(change);
+    c.set_context(from_text<pb::NodeAddress>(context).SerializeAsString());
     f.apply_bytes(c.SerializeAsString(), entry_kind::conf);
   }
   [[nodiscard]] pb::EventItems list(const std::string& text,
                                     const std::string& name = "root") const {
-    auto q = written<pb::Query>("event_list { " + text + " }");
+    auto q = from_text<pb::Query>("event_list { " + text + " }");
     *q.mutable_who() = called(name);
     return f.ask(q).events();
   }
@@ -91,7 +84,7 @@ struct events : ::testing::Test {
     (void)news();
   }
   void flood(int commands, const std::string& text) {
-    auto c = written<pb::Command>(text);
+    auto c = from_text<pb::Command>(text);
     *c.mutable_who() = called("mallory");
     const auto bytes = c.SerializeAsString();
     for (int i = 0; i < commands; ++i) f.apply_bytes(bytes);
@@ -312,7 +305,7 @@ TEST_F(events, are_seen_by_viewers_of_their_tenant_and_by_who_caused_them) {
   EXPECT_EQ(list(from, "carol").items(1).who().from(), "10.0.0.9:5");
 
   does("root", "access_set { name: 'bob' }");
-  auto q = written<pb::Query>("event_list {} who { name: 'bob' }");
+  auto q = from_text<pb::Query>("event_list {} who { name: 'bob' }");
   ASSERT_TRUE(f.sm.refusal_of(q));
   EXPECT_EQ(f.sm.refusal_of(q)->code, errc::permission_denied);
 }
@@ -350,7 +343,8 @@ TEST_F(events, are_filtered) {
 }
 
 TEST_F(events, a_mistyped_kind_is_refused) {
-  const auto why = f.sm.refusal_of(written<pb::Query>("event_list { kinds: ['vm', 'vm.delte'] }"));
+  const auto why =
+      f.sm.refusal_of(from_text<pb::Query>("event_list { kinds: ['vm', 'vm.delte'] }"));
   ASSERT_TRUE(why);
   EXPECT_EQ(why->message, "no event is of the kind 'vm.delte'");
   EXPECT_EQ(why->hint, "did you mean vm.delete?");
@@ -382,7 +376,7 @@ TEST_F(events, are_the_same_after_a_snapshot_and_go_on_the_same) {
   flood(1000, "time_ms: 77 quota_delete: 'x'");
   fixture other;
   ASSERT_TRUE(other.sm.load(f.sm.view().encode({}).bytes()));
-  const auto vote = written<pb::ConfChange>("changes { op: CONF_VOTER node: 2 }");
+  const auto vote = from_text<pb::ConfChange>("changes { op: CONF_VOTER node: 2 }");
   for (auto* each : {&f, &other}) {
     each->apply_bytes(vote.SerializeAsString(), entry_kind::conf);
     for (int i = 0; i < 1000; ++i) each->cordon(1);
@@ -438,13 +432,13 @@ TEST(events_and_levels, there_are_none_before_all_members_know_them) {
   auto node = fixture::node_of(1);
   node.set_level(limits::level);
   f.register_node(node);
-  f.run(written<pb::Command>("cluster_level { level: 1 }"));
-  f.run(written<pb::Command>("vm_create { spec { name: 'web' } } who { name: 'alice' }"));
+  f.run(from_text<pb::Command>("cluster_level { level: 1 }"));
+  f.run(from_text<pb::Command>("vm_create { spec { name: 'web' } } who { name: 'alice' }"));
   f.cordon(1);
   EXPECT_EQ(f.sm.size().events, 0U);
   EXPECT_EQ(f.vm("web").events(0).who(), "");
-  f.run(written<pb::Command>("cluster_level { level: 2 }"));
-  EXPECT_THAT(told(f.ask(written<pb::Query>("event_list {}")).events()),
+  f.run(from_text<pb::Command>("cluster_level { level: 2 }"));
+  EXPECT_THAT(told(f.ask(from_text<pb::Query>("event_list {}")).events()),
               ElementsAre(StartsWith("cluster.level cluster: is at level 2: events are kept")));
 }
 

@@ -2,7 +2,6 @@
 #include "runtime/state/forecast.hpp"
 
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -26,16 +25,10 @@ namespace {
 using testing::code_of;
 using ::testing::ElementsAre;
 using testing::fixture;
+using testing::from_text;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::UnorderedElementsAre;
-
-template <class Message>
-Message from_text(const std::string& text) {
-  Message out;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
-  return out;
-}
 
 /// Nodes of today's level, and a leader that places VMs when it is told to.
 struct led_cluster : fixture {

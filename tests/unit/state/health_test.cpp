@@ -1,6 +1,5 @@
 // Health checks in the state: which are taken, what reports make of a VM's health, who may.
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -12,6 +11,8 @@
 
 namespace blixard::state {
 namespace {
+
+using testing::from_text;
 
 struct checked_vm : ::testing::Test {
   testing::fixture f;
@@ -27,14 +28,10 @@ struct checked_vm : ::testing::Test {
     ASSERT_EQ(does("cluster_level { level: 2 }"), "");
     ASSERT_EQ(does("vm_create { spec { name: 'web' health { kind: HTTP port: 80 } } }"), "");
   }
-  template <class Message>
-  static Message as(const std::string& text) {
-    Message out;
-    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
-    return out;
-  }
   /// Why not.
-  std::string does(const std::string& text) { return f.run(as<pb::Command>(text)).message(); }
+  std::string does(const std::string& text) {
+    return f.run(from_text<pb::Command>(text)).message();
+  }
   std::string set(const std::string& check, const std::string& more = {}) {
     return does("vm_set { name: 'web' spec { health { " + check + " } } } " + more);
   }
@@ -146,7 +143,7 @@ TEST_F(checked_vm, is_entered_by_its_operators_and_a_process_is_checked_by_admin
     ASSERT_EQ(does(std::string{"access_set { "} + grant + " } who { node: 1 }"), "");
   for (const std::string query : {"guest_exec", "guest_file"}) {
     const auto code_for = [&](const std::string& name) {
-      const auto q = as<pb::Query>(query + " { name: 'web' } who { name: '" + name + "' }");
+      const auto q = from_text<pb::Query>(query + " { name: 'web' } who { name: '" + name + "' }");
       return f.sm.refusal_of(q, needs::console_write).value_or(make_error(errc::ok, {})).code;
     };
     EXPECT_EQ(code_for("olga"), errc::ok);

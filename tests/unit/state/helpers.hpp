@@ -1,6 +1,7 @@
 // What the tests of the state machine share: entries from commands, a machine with nodes, queries.
 #pragma once
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -36,6 +37,14 @@ inline constexpr std::uint64_t MiB = limits::MiB;
 inline constexpr std::uint64_t GiB = limits::GiB;
 
 inline errc code_of(const pb::Answer& a) { return static_cast<errc>(a.error()); }
+
+/// A message in protobuf's text format.
+template <class Message>
+Message from_text(const std::string& text) {
+  Message out;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
+  return out;
+}
 
 /// A node says why, for members of all levels.
 inline void say(pb::VmReport::One& to, words::reason why) {

@@ -1,6 +1,5 @@
 // Who may do what: roles, what reaches beyond a tenant, what is not seen, tokens, repeats.
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <set>
@@ -20,16 +19,10 @@ namespace {
 using testing::code_of;
 using ::testing::ElementsAre;
 using testing::fixture;
+using testing::from_text;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
-
-template <class Message>
-Message written(const std::string& text) {
-  Message out;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
-  return out;
-}
 
 /// "root": a member. Empty: nobody says.
 pb::Who called(const std::string& name) {
@@ -56,7 +49,7 @@ struct unlocked : ::testing::Test {
     ASSERT_EQ(may("", "cluster_level { level: 2 }"), errc::ok);
   }
   pb::Answer does(const pb::Who& who, const std::string& text) {
-    auto c = written<pb::Command>(text);
+    auto c = from_text<pb::Command>(text);
     if (who.ByteSizeLong() != 0) *c.mutable_who() = who;
     return f.run(c);
   }
@@ -73,7 +66,7 @@ struct unlocked : ::testing::Test {
   }
   /// As a node answers.
   pb::Answer asks(const std::string& name, const std::string& text) {
-    auto q = written<pb::Query>(text);
+    auto q = from_text<pb::Query>(text);
     *q.mutable_who() = called(name);
     const auto why = f.sm.refusal_of(q);
     if (!why) return f.ask(q);
@@ -216,7 +209,7 @@ TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) 
   std::set<int> tried{pb::Command::kKvPut, pb::Command::kKvCas, pb::Command::kKvDelete,
                       pb::Command::kTokenRevoke};  // the door's; and below
   for (const auto& row : level_2()) {
-    tried.insert(written<pb::Command>(row.command).op_case());
+    tried.insert(from_text<pb::Command>(row.command).op_case());
     for (const std::string name : {"", "stranger", "viewer-shop", "operator-shop", "admin-shop",
                                    "viewer-all", "operator-all", "admin-all", "root"}) {
       ASSERT_TRUE(f.sm.load(before.bytes()));
@@ -400,7 +393,7 @@ TEST_F(locked, viewers_see_no_user_data_and_no_variables) {
 
 TEST_F(locked, the_figures_of_a_vm_are_for_those_who_see_it) {
   const auto hears = [&](const std::string& name) {
-    auto q = written<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
+    auto q = from_text<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
     *q.mutable_who() = called(name);
     return f.sm.refusal_of(q, needs::sees_vm).value_or(error{.code = errc::ok}).code;
   };
@@ -485,7 +478,7 @@ TEST_F(locked, who_has_made_a_token_can_revoke_it_and_hears_of_no_other_tenant) 
 
 TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
   const auto id = f.sm.disk("crm/crm-data")->disk().id();
-  auto c = written<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
+  auto c = from_text<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
   c.mutable_vm_create()->mutable_restored()->set_uuid(id);
   *c.mutable_who() = called("operator-shop");
   const auto a = f.run(c);
@@ -575,9 +568,11 @@ TEST(subject_of, finds_a_name_wherever_a_client_puts_it_and_reads_what_the_state
     return subject_of(kind, slice::copy_of(bytes));
   };
   const auto command = [](const char* text) {
-    return written<pb::Command>(text).SerializeAsString();
+    return from_text<pb::Command>(text).SerializeAsString();
   };
-  const auto query = [](const char* text) { return written<pb::Query>(text).SerializeAsString(); };
+  const auto query = [](const char* text) {
+    return from_text<pb::Query>(text).SerializeAsString();
+  };
   const auto put = command("client: 'c' seq: 1 kv_put { key: 'k' }");
   const auto get = query("stale: true kv_get { key: 'k' }");
   EXPECT_THAT((std::vector{of(frame_kind::command, put), of(frame_kind::local, get),

@@ -1,6 +1,5 @@
 // Claims about tasks: what is listed, how each kind ends, who sees and who cancels.
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -16,6 +15,7 @@ namespace {
 using testing::code_of;
 using ::testing::ElementsAre;
 using testing::fixture;
+using testing::from_text;
 using testing::GiB;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
@@ -29,8 +29,7 @@ struct tasks : testing::named_disks {
 
   template <class Message>
   static Message typed(const std::string& text, const std::string& name) {
-    Message out;
-    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
+    auto out = from_text<Message>(text);
     if (!name.empty()) out.mutable_who()->set_name(name);
     return out;
   }

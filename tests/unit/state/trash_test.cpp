@@ -2,7 +2,6 @@
 #include "runtime/state/trash.hpp"
 
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 
 #include "messages/proto.hpp"
 #include "runtime/consensus/upkeep_requests.hpp"
@@ -14,6 +13,7 @@ namespace {
 using testing::code_of;
 using ::testing::ElementsAre;
 using testing::fixture;
+using testing::from_text;
 using testing::GiB;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
@@ -27,11 +27,7 @@ struct trash : testing::named_disks {
     if (testing::tested_level() < trash_level) GTEST_SKIP() << "there is no trash";
     named_disks::SetUp();
   }
-  pb::Answer does(const std::string& text) {
-    pb::Command c;
-    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &c)) << text;
-    return f.run(c);
-  }
+  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
   pb::Answer undelete(const std::string& more = {}) {
     return does("vm_undelete { which { name: 'db' } " + more + " }");
   }
