@@ -1,6 +1,8 @@
 #include "runtime/vm/agent.hpp"
 
+#include <fcntl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
@@ -86,7 +88,17 @@ void guest_agent::begin_round() {
   std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
 }
 
+/// It need not outlast a power cut: the guest does not either.
+std::string guest_agent::debt_path() const { return directory_ + "/thaw-owed"; }
+
+void guest_agent::forget_thaw() const { ::unlink(debt_path().c_str()); }
+
+void guest_agent::resume(std::uint64_t now_ms) {
+  if (!holds_ && !thaw_ms_ && ::access(debt_path().c_str(), F_OK) == 0) thaw(now_ms);
+}
+
 void guest_agent::freeze(std::uint64_t now_ms) {
+  const unique_fd debt{::open(debt_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
   begin_round();
   frozen_.reset();
   ask_first(
@@ -113,6 +125,8 @@ void guest_agent::ask_thaw(int tries_left) {
           ask_thaw(tries_left - 1);
         else if (is_unheard)  // it may be paused, or still be busy with the freeze
           thaw_ms_ = now_ms_ + thaw_later_ms;
+        else
+          forget_thaw();
       },
       now_ms_);
 }

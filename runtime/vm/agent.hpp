@@ -10,7 +10,7 @@
 //
 // What it answers is the guest's word, of any size. While it holds the file systems still, it takes
 // no other question; whatever came of a freeze, a thaw follows, again and again until it is
-// answered. Single-threaded, and never waits.
+// answered. A file says so to the node's next process. Single-threaded, and never waits.
 #pragma once
 
 #include <cstddef>
@@ -92,6 +92,10 @@ class guest_agent {
   /// Of the last freeze(). Nothing: it has not answered yet.
   [[nodiscard]] std::optional<bool> is_frozen() const noexcept { return frozen_; }
   void thaw(std::uint64_t now_ms);
+  /// Thaws the guest if an earlier process of this node has frozen it, and was not heard thawing.
+  void resume(std::uint64_t now_ms);
+  /// The guest boots anew: nothing is owed to it.
+  void forget_thaw() const;
   /// From freeze() until the thaw was answered, or was tried thaws_max times.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 
@@ -113,6 +117,7 @@ class guest_agent {
 
   void ask_first(agent_question question, agent_handler done, std::uint64_t now_ms);
   void begin_round();
+  [[nodiscard]] std::string debt_path() const;
   void ask_thaw(int tries_left);
   void begin_next();
   void send_question();

@@ -24,6 +24,8 @@ class agent_line final : public vm_part {
   /// For who freezes the guest's file systems.
   [[nodiscard]] guest_agent& channel() noexcept { return agent_; }
 
+  void starts() override { agent_.forget_thaw(); }
+  void connected() override { agent_.resume(vm_.now_ms); }
   void ended() override { agent_.reset(); }
   void on_event(fd_role role) override;
   void on_time() override { agent_.work(vm_.now_ms); }

@@ -166,6 +166,26 @@ TEST_F(agent_channel, thaws_a_guest_however_late_its_agent_comes_back) {
   EXPECT_FALSE(channel.deadline());
 }
 
+TEST_F(agent_channel, thaws_a_guest_that_an_earlier_process_has_left_frozen) {
+  const auto restart = [&] {
+    channel.reset();
+    while (unique_fd{::accept(listener.get(), nullptr, nullptr)}) continue;
+    channel.resume(now_ms);
+  };
+  hangs_in_freeze();
+  restart();
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  say("1");
+  channel.work(now_ms);
+  restart();
+  EXPECT_FALSE(channel.holds_guest()) << "that thaw was answered";
+  hangs_in_freeze();
+  channel.forget_thaw();
+  restart();
+  EXPECT_FALSE(channel.holds_guest()) << "the guest has booted since";
+}
+
 TEST_F(agent_channel, does_not_take_a_late_thaw_for_that_of_the_next_freeze) {
   hangs_in_freeze();
   now_ms = channel.deadline().value();
