@@ -64,6 +64,7 @@ enum class action : std::uint8_t {
 };
 
 struct command_spec;
+class file_stream;
 class node_names;
 
 /// A parsed command line: flags and arguments are checked against the table, values not yet.
@@ -74,6 +75,8 @@ struct invocation {
   std::shared_ptr<const node_names> nodes;  // for who reads the answer; null: by their numbers
   /// What files of this side contain, by the names that flags give them: these are not opened.
   std::map<std::string, std::string, std::less<>> texts;
+  /// In the place of the file of this side that an argument names (file_stream.hpp). Null: none.
+  file_stream* stream = nullptr;
 
   [[nodiscard]] bool has(std::string_view flag) const;
   /// The last value of a flag, or nothing.
