@@ -17,10 +17,10 @@ namespace {
 
 /// By pb::Task::Kind, and by pb::Task::Step.
 constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
-    "unknown", "drain",    "move",   "copy",    "verify",
-    "image",   "snapshot", "backup", "restore", "cluster-backup"};
+    "unknown",  "drain",  "move",    "copy",           "verify",     "image",
+    "snapshot", "backup", "restore", "cluster-backup", "backup-test"};
 constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
-    "starting", "uploading", "downloading", "copying", "checking", "sending"};
+    "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
 
 constexpr std::array task_arg{arg_spec{.name = "ID", .kind = completes::listed, .choices = "task"}};
 constexpr std::array task_list_flags{

@@ -60,7 +60,8 @@ struct qemu_request {
   /// (NBD); the guest stands still until the guard lets it begin.
   bool copied = false;
   std::vector<qemu_port> ports;
-  std::vector<qemu_link> links;  // on the descriptors of tap.hpp
+  std::vector<qemu_link> links;          // on the descriptors of tap.hpp
+  std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
 };
 
 /// With so many address bits a q35 has room for so much memory, with what comes while it runs.
