@@ -128,6 +128,12 @@ struct shared_facts {
   std::atomic<stop_plan> plan{stop_plan::none};
   /// How long that lease is to be. Writer: the node, before it asks.
   std::atomic<std::chrono::seconds> planned_lease{limits::planned_lease};
+  /// With that lease the VMs that can move live are to leave. Writer: the node, before it asks.
+  std::atomic<bool> evacuates{false};
+  /// For so long they may, by the cluster's settings; 0: not at all. Writer: node-state.
+  std::atomic<std::chrono::seconds> evacuation_time{std::chrono::seconds{0}};
+  /// None is left that could. Writer: node-state.
+  std::atomic<bool> evacuated{false};
   /// For so long a copy of a disk may be out before another node gets one, in milliseconds.
   std::int64_t copy_patience_ms = 600'000;
   /// Of the networks of VMs on this host; null: they have none here.

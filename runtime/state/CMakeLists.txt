@@ -12,7 +12,7 @@ blixard_library(state
     "trash.cpp undelete.cpp verify.cpp"
     "health.cpp vm_reports.cpp vm_set.cpp"
     "command_events.cpp event_record.cpp event_table.cpp events.cpp"
-    "task_list.cpp tasks.cpp"
+    "mobility.cpp task_list.cpp tasks.cpp"
     "cluster_plan.cpp forecast.cpp rehearsal.cpp start_after.cpp survey.cpp"
     "access.cpp needs.cpp rights.cpp tokens.cpp"
   LINK blixard_base blixard_messages blixard_proto blixard_words)

@@ -115,6 +115,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "stay_keeps_its_number",
     "placed_by_id",
     "room_given_twice",
+    "drain_ends_early",
     "chunk_of_another",
     "chunk_behind_a_gap",
     "incoming_unchecked",
