@@ -171,8 +171,16 @@ std::string text_of(const manifest& m) {
 }
 
 tl::expected<manifest, error> read_manifest(const std::string& path) {
-  const auto text = read_file(manifest_of(path));
-  const auto j = json::parse(text.value_or(""), nullptr, false);
+  return parse_manifest(read_file(manifest_of(path)).value_or(""), path);
+}
+
+tl::expected<manifest, error> parse_manifest(std::string_view text, const std::string& path) {
+  // What is deeper is no part of a VM, and would take the stack of who walks through it.
+  constexpr int depth_max = 16;
+  const auto is_shallow = [](int depth, json::parse_event_t, const json&) {
+    return depth <= depth_max;
+  };
+  const auto j = json::parse(text, is_shallow, false);
   if (!j.is_object() || !j.contains("spec"))
     return refuse(manifest_of(path) + " is missing, or does not contain the VM's settings",
                   "`image add NAME FILE` imports only the disk", errc::not_found);
@@ -185,7 +193,8 @@ tl::expected<manifest, error> read_manifest(const std::string& path) {
   out.files.push_back(file_in(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
-    if (!is_dns_label(disk))
+    const bool is_there = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
+    if (!is_dns_label(disk) || is_there || disk == out.spec.name())
       return refuse(manifest_of(path) + " has an invalid name for an attached disk");
     out.files.push_back(attached_in(one, path, disk));
   }
