@@ -29,6 +29,7 @@ verdict judge(vm_operation what, const pb::VmReport_One& r) {
       done = running;
       break;
     case vm_operation::stop:
+    case vm_operation::suspend:
       done = r.phase() == pb::PHASE_STOPPED;
       break;
     case vm_operation::remove:

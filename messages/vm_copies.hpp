@@ -83,6 +83,7 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 [[nodiscard]] inline std::string_view what_binds(const pb::Vm& vm) noexcept {
   const auto pinned = vm.spec().placement().node();
   if (pinned != 0 && pinned == vm.node()) return "is pinned to";
+  if (vm.has_suspension()) return "is suspended, with its memory on";
   if (vm.disks().empty()) return {};
   if (!can_be_copied(vm)) return "has a disk that can only be on";
   const auto& copies = vm.disks(0).copies();

@@ -44,7 +44,7 @@ inline constexpr std::size_t label_count = 15;
 
 enum class proposal_outcome : std::uint8_t { applied, refused, unknown };
 enum class cache_name : std::uint8_t { summary, placement, peer };
-enum class vm_operation : std::uint8_t { start, stop, pause, resume, restart, remove, adopt };
+enum class vm_operation : std::uint8_t { start, stop, pause, resume, restart, remove, suspend, adopt };
 enum class buffer_class : std::uint8_t { small, medium, large };
 enum class read_kind : std::uint8_t { read_index, lease, stale };
 enum class snapshot_event : std::uint8_t { taken, sent, installed };
@@ -69,7 +69,7 @@ inline constexpr std::array<label_info, label_count> labels{{
      {"pending", "scheduled", "starting", "running", "paused", "stopping", "stopped", "failed",
       "deleting"},
      9},
-    {"operation", {"start", "stop", "pause", "resume", "restart", "delete", "adopt"}, 7},
+    {"operation", {"start", "stop", "pause", "resume", "restart", "delete", "suspend", "adopt"}, 8},
     {"state",
      {"joining", "ready", "cordoned", "draining", "left", "down", "disk_full", "read_only",
       "stopping", "leaving", "recovering", "unreachable", "cut_off"},
@@ -209,6 +209,8 @@ inline constexpr std::array<label_info, label_count> labels{{
   /* --- vm: written by the vm actor, about this node's VMs */ \
   X(vm_local, "blixard_vm_local", gauge, phase, "VMs of this node by observed phase.") \
   X(vm_unwell, "blixard_vm_local_unwell", gauge, none, "VMs of this node that have failed their health check, and have not passed it since.") \
+  X(vm_suspended, "blixard_vm_local_suspended", gauge, none, "VMs of this node whose memory is saved in a file. They also count as stopped.") \
+  X(vm_suspended_bytes, "blixard_vm_suspended_bytes", gauge, none, "Space that the saved memory of these VMs takes.") \
   X(vm_operation_duration, "blixard_vm_operation_duration_seconds", durations, operation, "Duration of an operation on a VM of this node.") \
   X(vm_operation_failures, "blixard_vm_operation_failures_total", counter, operation, "Operations on VMs of this node that failed.") \
   X(vm_starts, "blixard_vm_starts_total", counter, none, "Attempts to start a VM on this node.") \

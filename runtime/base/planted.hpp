@@ -88,6 +88,7 @@ enum class bug : std::uint8_t {
   // VMs' disks
   disk_binds_nobody,     // a VM goes to any node, wherever its disk is
   lost_disk_comes_back,  // a disk that its owner gave up keeps its id, and is taken for the new one
+  discard_keeps_memory,  // a node cannot tell that somebody has discarded saved memory
   trash_keeps_nothing,   // the files of a VM that goes to the trash are removed all the same
   trash_outlives_files,  // a VM whose files were removed stays in the trash
 };

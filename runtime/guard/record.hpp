@@ -35,6 +35,7 @@ inline constexpr const char* typed = "console.in";     // what people type there
 inline constexpr const char* errors = "stderr.log";    // QEMU's own messages
 inline constexpr const char* guard_log = "guard.log";  // the guard's own messages
 inline constexpr const char* work = "work";            // working directory of a process VM
+inline constexpr const char* memory = "memory";        // of a suspended guest (memory_file.hpp)
 }  // namespace name_of
 
 /// Disks whose writes go to copies on other nodes (runtime/disks). QEMU starts paused and has a
@@ -78,6 +79,8 @@ struct launch_plan {
   std::uint64_t stop_timeout_ms = 0;
   /// qemu: argv has a monitor for the guard on descriptor guard_monitor_fd.
   bool guard_qmp = false;
+  bool resumes = false;             // qemu: its guest goes on from name_of::memory
+  bool suspends_with_host = false;  // qemu: a guard that is told to end saves its memory there
   copied_disks copied;
   /// qemu: ids of the disks that the node has made, in order, and what is in the ports in which
   /// disks come and go while it runs; empty: nothing.
@@ -98,6 +101,15 @@ enum class ended_by : std::uint8_t {
   command,  // the supervisor asked the guard
   lease,    // the node's lease ran out (or was not there at the start)
   start,    // it could not be started at all
+};
+
+/// What a guard does with its guest's memory and name_of::memory (memory_keeper.hpp).
+struct kept_memory {
+  enum class step : std::uint8_t { none, saving, saved, not_saved, loading, resumed, not_loaded };
+  step is = step::none;
+  std::uint64_t order = 0;  // that came with the word `suspend`; 0: its host shuts down
+  std::uint64_t bytes = 0;  // of the file, so far
+  std::string why;          // of not_saved and not_loaded, for a person
 };
 
 struct guard_state {
@@ -132,6 +144,7 @@ struct guard_state {
   bool frozen = false;
   /// qemu: `stop` and `cont` are words to the guard, who knows why else the guest stands still.
   bool pauses = false;
+  kept_memory kept;
   std::string wish;    // copies::wish, to be carried to the cluster (disk_copies.hpp); empty: none
   std::string copies;  // for a person: what is wrong with them
   // qemu: disks that come and go while it runs (disk_plugs.hpp)

@@ -177,6 +177,7 @@ void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
       return resume(vm, answer);
     case pb::VM_DELETE:
       return remove(vm, action, answer);
+    case pb::VM_SUSPEND:
     case pb::VmActionKind_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::VmActionKind_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

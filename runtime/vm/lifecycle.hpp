@@ -53,6 +53,7 @@ struct desired_state {
   std::uint64_t stop_timeout_ms = 0;  // between asking and killing; 0: the node's default
   restart_policy policy;
   std::string waits_for = {};  // a VM that starts before it, and does not run yet; empty: none
+  bool suspends = false;       // with want::stopped: its guard ends it, once its memory is saved
 };
 
 enum class condition : std::uint8_t {
@@ -99,6 +100,7 @@ struct exit_info {
   bool hopeless = false;    // another try here cannot succeed (a file is missing)
   bool finished = false;    // by itself and in good order
   bool host_stops = false;  // its guard was told to end, as all processes of a host that shuts down
+  bool has_memory = false;  // that was saved, or could not be loaded: it has not failed
 };
 
 /// A VM that was found running when the daemon started.

@@ -136,6 +136,7 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "removal_told_by_one",
     "disk_binds_nobody",
     "lost_disk_comes_back",
+    "discard_keeps_memory",
     "trash_keeps_nothing",
     "trash_outlives_files",
 };
