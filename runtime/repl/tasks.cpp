@@ -17,8 +17,8 @@ namespace {
 
 /// By pb::Task::Kind, and by pb::Task::Step.
 constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
-    "unknown",  "drain",  "move",    "copy",           "verify",     "image",
-    "snapshot", "backup", "restore", "cluster-backup", "backup-test"};
+    "unknown", "drain",   "move",           "copy",        "verify",  "image", "snapshot",
+    "backup",  "restore", "cluster-backup", "backup-test", "suspend", "resume"};
 constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
     "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
 
