@@ -113,8 +113,9 @@ def memory(folder: pathlib.Path, options: argparse.Namespace) -> list[Figure]:
         harness.eventually("names are known", lambda: node.ok("cluster", "status")["level"] >= 2)
         node.ok("vm", "create", "loud", "--memory", "32M", "--command", "yes")
         node.ok("wait", "vm", "loud")
-        client = api.Api(node.url, node.ok("token", "create", "alice")["word"],
-                         ssl.create_default_context(cafile=certs.files("client")[0]))
+        tls = ssl.create_default_context(cafile=certs.files("client")[0])
+        tls.set_ecdh_curve("X25519")  # as browsers and curl do; some builds of Python offer only P-256
+        client = api.Api(node.url, node.ok("token", "create", "alice")["word"], tls)
         before = megabytes()
         streams = [stack.enter_context(contextlib.closing(api.Events(client, tenant="quiet")))
                    for _ in range(options.streams)]

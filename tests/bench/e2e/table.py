@@ -221,6 +221,18 @@ def rights_rows(report: Report) -> Iterator[Report]:
                "ratio": ratio, "target": f"<= {target:g} x", "met": is_met(ratio, f"<= {target}")}
 
 
+def events_rows(report: Report) -> Iterator[Report]:
+    for what, of_events, whole, share, target in report["figures"]:
+        yield {"part": "events", "figure": f"of a {what}", "unit": "instructions", "ours": of_events, "ordinary": whole,
+               "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
+
+
+def http_api_rows(report: Report) -> Iterator[Report]:
+    for what, value, target in report["figures"]:
+        yield {"part": "HTTP API", "figure": what, "unit": "", "ours": value, "target": target,
+               "met": is_met(value, target)}
+
+
 def images_rows(report: Report) -> Iterator[Report]:
     fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
     yield {"part": "images", "figure": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
@@ -270,6 +282,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
+                       ("events", (events_rows,)), ("http_api", (http_api_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
