@@ -38,13 +38,23 @@ enum class label : std::uint8_t {
   closed,     // net::close_reason
   tls,        // net::tls_failure
   inbound,    // routing::inbound_use
+  standing,   // pb::Cover::Standing
   peer,       // node id; bounded by peers_max, see registry::peer
 };
-inline constexpr std::size_t label_count = 15;
+inline constexpr std::size_t label_count = 16;
 
 enum class proposal_outcome : std::uint8_t { applied, refused, unknown };
 enum class cache_name : std::uint8_t { summary, placement, peer };
-enum class vm_operation : std::uint8_t { start, stop, pause, resume, restart, remove, suspend, adopt };
+enum class vm_operation : std::uint8_t {
+  start,
+  stop,
+  pause,
+  resume,
+  restart,
+  remove,
+  suspend,
+  adopt
+};
 enum class buffer_class : std::uint8_t { small, medium, large };
 enum class read_kind : std::uint8_t { read_index, lease, stale };
 enum class snapshot_event : std::uint8_t { taken, sent, installed };
@@ -88,6 +98,7 @@ inline constexpr std::array<label_info, label_count> labels{{
       "refused"},
      8},
     {"use", {"half_frames", "requests", "held"}, 3},
+    {"state", {"never", "good", "failing", "late"}, 4},
     {"peer", {}, 0},
 }};
 
@@ -205,6 +216,9 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(cluster_memory_allocated, "blixard_cluster_allocated_memory_bytes", gauge, none, "Memory allocated to VMs.") \
   X(cluster_disk_allocated, "blixard_cluster_allocated_disk_bytes", gauge, none, "Disk space allocated to VMs.") \
   X(cluster_vms, "blixard_cluster_vms", gauge, phase, "VMs of the whole cluster by phase, as this node has applied them.") \
+  X(backup_vms, "blixard_backup_vms", gauge, standing, "VMs that a policy backs up, by how their backups stand; a VM of two policies counts twice.") \
+  X(backup_failed_tests, "blixard_backup_failed_tests", gauge, none, "VMs whose last test of a restore has failed.") \
+  X(policies_troubled, "blixard_policies_troubled", gauge, none, "Policies that wait for their secrets, or whose snapshots or backups of the cluster's state are late.") \
   X(vms_without_reserve, "blixard_vms_without_reserve", gauge, none, "VMs that would wait if their node failed, without those that are pinned or are to have one copy of their disk.") \
   /* --- vm: written by the vm actor, about this node's VMs */ \
   X(vm_local, "blixard_vm_local", gauge, phase, "VMs of this node by observed phase.") \

@@ -44,6 +44,7 @@ namespace blixard::state {
 
 struct host_view;    // host_view.hpp
 struct rights_view;  // rights_view.hpp
+class policy_view;   // policy_view.hpp
 
 /// What one entry changed, so that nobody has to look through the state for it. Of tables that are
 /// not named here a copy says whether they have changed since: it is another one.
@@ -77,7 +78,7 @@ using byte_sink = std::function<bool(std::span<const std::byte>)>;
 struct snapshot_context {
   blixard::cluster_id cluster;
   conf_state conf;
-  bool is_backup = false;  // it will lie on other people's disks: without the cluster's authorities
+  bool is_backup = false;  // it will lie on other people's disks: without authorities and secrets
 };
 
 /// How a state becomes the beginning of another cluster.
@@ -197,6 +198,8 @@ class machine {
 
   /// What hosts carry out, as it is now; any thread may read it. O(1).
   [[nodiscard]] host_view for_hosts() const;
+  /// Policies, their targets and their runs. O(1).
+  [[nodiscard]] policy_view policies() const noexcept;
 
   /// At most so many members vote.
   [[nodiscard]] std::uint32_t voters_wanted() const;

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "runtime/state/cover_table.hpp"
 #include "runtime/state/event_table.hpp"
 #include "runtime/state/fleet.hpp"
 #include "runtime/state/keys.hpp"
@@ -22,6 +23,9 @@ const noun& token_noun();
 const noun& host_noun();
 const noun& trash_noun();
 const noun& task_noun();
+const noun& policy_noun();
+const noun& target_noun();
+const noun& run_noun();
 
 using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
 using settings_table = named_table<pb::ClusterSettings, &pb::ClusterSettings::name, settings_noun>;
@@ -32,6 +36,9 @@ using access_table = named_table<pb::Access, &pb::Access::name, access_noun>;
 using token_table = named_table<pb::Token, &pb::Token::id, token_noun>;
 using authority_table = named_table<pb::Authority, &pb::Authority::name, host_noun>;
 using task_table = named_table<pb::Task, &pb::Task::key, task_noun>;
+using policy_table = named_table<pb::Policy, &pb::Policy::name, policy_noun>;
+using target_table = named_table<pb::BackupTarget, &pb::BackupTarget::url, target_noun>;
+using run_table = named_table<pb::Run, &pb::Run::key, run_noun>;
 using trash_table = named_table<pb::DeletedVm, &pb::DeletedVm::key, trash_noun>;
 
 using all_tables = std::tuple<  //
@@ -48,6 +55,10 @@ using all_tables = std::tuple<  //
     token_table,                //
     task_table,                 //
     trash_table,                //
+    policy_table,               //
+    target_table,               //
+    cover_table,                //
+    run_table,                  //
     authority_table>;
 
 /// What hosts carry out beside VMs and nodes: each has a copy of these tables, a new one whenever

@@ -1,0 +1,38 @@
+// What the leader and the nodes read of policies (policies.hpp): machine::policies(). For the
+// machine's own thread; pointers are good until it applies the next entry.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "messages/cluster.pb.h"
+#include "messages/ids.hpp"
+#include "runtime/state/hash.hpp"
+#include "runtime/state/machine.hpp"
+
+namespace blixard::state {
+
+class policy_view {
+ public:
+  explicit policy_view(const machine::tables& t) noexcept : t_(t) {}
+
+  /// What that node is to do; null: nothing.
+  [[nodiscard]] const pb::Run* run_on(node_id node) const;
+  /// Its node is to stop, and then to say so.
+  [[nodiscard]] bool is_cancelled(const pb::Run& run) const;
+
+  /// With its secrets; null: the cluster does not have them.
+  [[nodiscard]] const pb::BackupTarget* target(std::string_view url) const;
+  [[nodiscard]] std::vector<pb::BackupTarget> targets() const;
+  /// Another one whenever those are others.
+  [[nodiscard]] hash128 targets_stamp() const noexcept;
+
+  /// For the functions of policies.hpp.
+  [[nodiscard]] const machine::tables& tables() const noexcept { return t_; }
+
+ private:
+  const machine::tables& t_;
+};
+
+}  // namespace blixard::state
