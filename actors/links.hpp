@@ -130,7 +130,7 @@ struct shared_facts {
   std::atomic<std::chrono::seconds> planned_lease{limits::planned_lease};
   /// With that lease the VMs that can move live are to leave. Writer: the node, before it asks.
   std::atomic<bool> evacuates{false};
-  /// For so long they may, by the cluster's settings; 0: not at all. Writer: node-state.
+  /// For so long they may. Writer: node-state, before it asks for that lease.
   std::atomic<std::chrono::seconds> evacuation_time{std::chrono::seconds{0}};
   /// None is left that could. Writer: node-state.
   std::atomic<bool> evacuated{false};

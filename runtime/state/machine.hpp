@@ -32,6 +32,7 @@
 
 namespace blixard::pb {
 class Answer;
+class ClusterSettings;
 class Command;
 class DeletedVm;
 class NamedDisk;
@@ -201,6 +202,8 @@ class machine {
   /// Policies, their targets and their runs. O(1).
   [[nodiscard]] policy_view policies() const noexcept;
 
+  /// What an administrator has set, without usual values. Good until the next entry is applied.
+  [[nodiscard]] const pb::ClusterSettings& settings() const;
   /// At most so many members vote.
   [[nodiscard]] std::uint32_t voters_wanted() const;
   /// From a node's last word until its VMs start elsewhere, and the lease that follows from it

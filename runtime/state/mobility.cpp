@@ -51,7 +51,7 @@ reason why_not_the_same(const pb::Machine& has, const pb::Node& from, const pb::
   if (has_version && !lists(there.types(), has.type()))
     return make_reason(reason::COLD_NO_TYPE, {to.id()}, {has.type(), there.version()});
   if (!has_version && here.version() != there.version())
-    return make_reason(reason::COLD_MICROVM, {from.id(), to.id()},
+    return make_reason(reason::COLD_OTHER_QEMU, {from.id(), to.id()},
                        {here.version(), there.version()});
   return {};
 }

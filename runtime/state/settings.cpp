@@ -81,6 +81,8 @@ std::uint32_t usual_lease_seconds(const machine::tables& t) {
   return failover <= limits::failover_after.count() ? 0 : limits::lease_for(failover);
 }
 
+const pb::ClusterSettings& machine::settings() const { return settings_of(*t_); }
+
 std::uint32_t machine::usual_lease_seconds() const { return state::usual_lease_seconds(*t_); }
 
 std::uint32_t machine::failover_after_seconds() const {
