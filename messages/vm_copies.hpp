@@ -95,11 +95,24 @@ using disk_copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
   return {};
 }
 
-/// Somebody moves it, and all that it needs is where it goes: it is to end where it is.
-[[nodiscard]] inline bool is_leaving(const pb::Vm& vm) noexcept {
+/// Somebody moves it, and its disks are where it goes.
+[[nodiscard]] inline bool is_ready_to_move(const pb::Vm& vm) noexcept {
   const node_id to{vm.move_to()};
   return to && to.value() != vm.node() && vm.node() != 0 &&
          (vm.disks().empty() || is_good_on(vm, to));
+}
+/// It moves cold: it is to end where it is.
+[[nodiscard]] inline bool is_leaving(const pb::Vm& vm) noexcept {
+  return is_ready_to_move(vm) && !vm.moving().live();
+}
+/// Its memory is to go there now. Its generation names the try.
+[[nodiscard]] inline bool moves_live(const pb::Vm& vm) noexcept {
+  return is_ready_to_move(vm) && vm.moving().live();
+}
+/// A hand-over of its last guest may be on its way to the cluster: its node starts no other one.
+/// That ends when the cluster hears that the VM does not run.
+[[nodiscard]] inline bool may_be_handed_over(const pb::Vm& vm) noexcept {
+  return vm.move_to() != 0 && vm.moving().live();
 }
 
 }  // namespace blixard

@@ -233,6 +233,9 @@ inline constexpr std::array<label_info, label_count> labels{{
   X(vm_adopted, "blixard_vm_adopted_total", counter, none, "Running VMs that this process found when it started, and took over.") \
   X(vm_lease_kills, "blixard_vm_lease_kills_total", counter, none, "VMs of this node that were killed because its lease ran out.") \
   X(vm_qmp_timeouts, "blixard_vm_qmp_timeouts_total", counter, none, "Commands to QEMU that were not answered in time.") \
+  X(vm_moves_arrived, "blixard_vm_moves_arrived_total", counter, none, "Guests that came to this node with their memory, and went on.") \
+  X(vm_moves_failed, "blixard_vm_moves_failed_total", counter, none, "Live moves that failed: the VM stayed on this node, or started anew on it.") \
+  X(vm_move_standstill, "blixard_vm_move_standstill_seconds", durations, none, "Time for which a guest stood still when it came to this node with its memory.") \
   X(vm_verifications, "blixard_vm_verifications_total", counter, none, "Comparisons of the copies of a VM's disks that ended on this node.") \
   X(vm_copies_differing, "blixard_vm_copies_differing", gauge, none, "VMs of this node whose last comparison found blocks that differ or cannot be read, and did not repair them.") \
   X(vm_trash, "blixard_vm_trash_bytes", gauge, none, "Space that the files of deleted VMs take on this node while they can be taken back.") \

@@ -48,6 +48,17 @@ enum class copies_bug : std::uint8_t {
   open_keeps_copies,       // a start after an unclean end leaves the other copies in sync
   stamps_compete,          // what was never decided makes a file look as new as what was
   place_keeps_generation,  // a new copy inherits what was said about the one before
+  // Live moves
+  handed_over_early,        // before QEMU has said that all of the memory is there
+  handed_over_open,         // before the disks are closed
+  closed_while_it_may_run,  // the disks are closed while QEMU may go on by itself
+  handed_to_old_copy,       // to a node whose copy is out
+  handed_over_late,         // a hand-over is accepted whatever try it was of
+  source_goes_on_early,     // before it knows that its hand-over cannot be applied any more
+  source_of_another_stay,   // though the VM has been elsewhere meanwhile
+  source_keeps_locks,       // the target cannot write to the copy that the VM has left
+  goes_on_unopened,         // a guest that has come goes on before its disks are open
+  any_memory_goes_on,       // though the VM has come by another entry
   // Disks that no VM has (tests/sim/resting)
   resting_any_generation,  // a copy counts as made, whatever has become of the disk since
   resting_unstamped,       // nobody knows what a new copy's file has to prove

@@ -17,6 +17,7 @@ static_assert(any_may_be_newest == former_cluster);
 static_assert(static_cast<int>(change::in_sync) == pb::CopiesChange::IN_SYNC);
 static_assert(static_cast<int>(change::refit) == pb::CopiesChange::REFIT);
 static_assert(static_cast<int>(change::verify) == pb::CopiesChange::VERIFY);
+static_assert(static_cast<int>(change::hand_over) == pb::CopiesChange::HAND_OVER);
 
 namespace {
 
@@ -39,6 +40,12 @@ decision decision_of(const pb::Vm& vm, const node_addresses& where) {
   d.opener = vm.disks_opener();
   d.verify = vm.verifying().id();
   d.repair_from = node_id{vm.verifying().repair_from()};
+  d.vm = {.generation = vm.generation(),
+          .node = node_id{vm.node()},
+          .placed = vm.placed_index(),
+          .to = node_id{moves_live(vm) ? vm.move_to() : 0},
+          .verify = vm.moving().verify(),
+          .came_with = vm.arrival().generation()};
   if (vm.disks().empty()) return d;
   for (const auto& c : vm.disks(0).copies()) {
     const auto address = where.find(node_id{c.node()});
@@ -62,6 +69,8 @@ pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
   out.set_opener(w.opener);
   out.set_disks(w.disks);
   out.set_differed(w.differed);
+  out.set_vm_generation(w.vm_generation);
+  out.set_still_ms(w.still_ms);
   for (const auto node : w.stamped) out.add_stamped(node.value());
   if (w.what != change::verify) return out;
   auto& verified = *out.mutable_verified();

@@ -228,7 +228,7 @@ void relay::release(std::size_t slot) {
 /// A guest that writes faster than is copied would never be caught up with.
 bool relay::may_remember(std::size_t slot, stretch s) const {
   const auto& p = *peers_[slot];
-  if (p.node != brought_up_ || round_.size == 0 || guest_ != guest::runs) return true;
+  if (p.node != brought_up_ || round_.size == 0 || guest_ != guest::runs || spared_) return true;
   if (planted(copies_bug::never_slower)) return true;
   const auto more = p.ranges.missed.lacks(s);
   return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + always_remembered;
@@ -263,6 +263,14 @@ void relay::rest(std::uint64_t now_ms) {
   resting_ = true;
   const bool stands = guest_ == guest::still || guest_ == guest::waits;
   if (stands || planted(copies_bug::rests_while_it_runs)) return ended(true, now_ms);
+  settle(now_ms);
+}
+
+void relay::spare_guest(bool spared, std::uint64_t now_ms) {
+  if (spared == std::exchange(spared_, spared)) return;
+  // A round cannot end meanwhile: it slows nobody down, and is no measure for the next one.
+  release_slowed(true);
+  if (!round_.last) round_ = {};
   settle(now_ms);
 }
 

@@ -161,6 +161,9 @@ class relay {
   /// can, and the disks are closed as after an end in order. Then is_finished(); the guest goes on
   /// when the next relay lets it begin.
   void rest(std::uint64_t now_ms);
+  /// The guest's memory goes to another host: no standstill begins meanwhile, so no copy catches up
+  /// and no comparison ends. rest() holds all the same.
+  void spare_guest(bool spared, std::uint64_t now_ms);
   /// After ended() or rest(): there is nothing to wait for any more.
   [[nodiscard]] bool is_finished() const noexcept;
 
@@ -329,6 +332,7 @@ class relay {
   bool begun_ = false;             // the cluster knows that this guest writes
   bool clean_end_ = false;
   bool resting_ = false;  // rest() was called
+  bool spared_ = false;
   guest guest_ = guest::waits;
   clock_ms reach_until_ms_ = 0;  // at a start: copies in sync
   clock_ms settled_ms_ = 0;      // when settle() was called last

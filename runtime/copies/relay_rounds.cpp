@@ -141,7 +141,7 @@ void relay::bring_up(clock_ms now_ms) {
 void relay::ask_to_stand_still(peer& p, clock_ms now_ms) {
   // Not while writes wait for the cluster: it would wait for them.
   if (is_anybody_held() && !planted(copies_bug::standstill_while_held)) return;
-  if (guest_ != guest::runs) return;
+  if (guest_ != guest::runs || spared_) return;
   if (planted(copies_bug::no_standstill)) return next_round(p, now_ms);
   guest_ = guest::told_to_stop;
   release_slowed(true);

@@ -73,7 +73,7 @@ void relay::verify(clock_ms now_ms) {
   if (!looks_.empty() || now_ms < verifying_.next_ms || guest_ != guest::runs) return;
   if (s.passes < passes_beside_guest || !is_close_behind(*p, now_ms))
     return look(*p, s.todo.take_first(compare_ranges_max), now_ms);
-  if (is_anybody_held()) return;  // a standstill would wait for the cluster
+  if (spared_ || is_anybody_held()) return;  // a standstill would wait for the cluster
   guest_ = guest::told_to_stop;
   actions_.push_back({.what = action::kind::stand_still});
 }

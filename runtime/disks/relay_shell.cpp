@@ -52,6 +52,7 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   CHECK_LE(s.disks.size(), disks_max);
   auto disks = std::move(s.disks);
   const auto tls = s.tls;
+  const bool closed = s.closed;
   std::unique_ptr<relay_shell> made{new relay_shell(std::move(s), wake)};
   if (tls.configured()) {
     auto loaded = net::tls_credentials::load(tls, made->who_.self);
@@ -61,6 +62,8 @@ tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread
   }
   if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
   made->make_relay();
+  made->closing_ = closed;
+  if (closed) made->relay_->rest(made->now());
   return made;
 }
 
@@ -223,6 +226,10 @@ void relay_shell::hear_guard(orders& o) {
   const auto still = std::exchange(o.stood_still, std::nullopt);
   if (still && *still == news_.standstill && news_.should == relay_thread::guest::stands_still)
     relay_->stood_still(now_ms_);
+  if (const auto spared = std::exchange(o.spare_guest, std::nullopt)) {
+    may_have_news_ = true;
+    relay_->spare_guest(*spared, now_ms_);
+  }
   if (std::exchange(o.close, false) && !closing_) {
     closing_ = may_have_news_ = true;
     relay_->rest(now_ms_);

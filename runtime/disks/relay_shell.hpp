@@ -33,6 +33,7 @@ class relay_shell {
   struct orders {
     std::optional<copies::decision> decided;
     std::optional<std::uint32_t> stood_still;
+    std::optional<bool> spare_guest;
     bool close = false;
     std::optional<std::vector<relay_thread::disk>> reopen;
     bool qemu_ended = false;

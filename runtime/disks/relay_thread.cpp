@@ -128,6 +128,9 @@ void relay_thread::close() {
 void relay_thread::reopen(std::vector<disk> disks) {
   impl_->give([&] { impl_->orders_.reopen = std::move(disks); });
 }
+void relay_thread::spare_guest(bool spared) {
+  impl_->give([&] { impl_->orders_.spare_guest = spared; });
+}
 void relay_thread::freeze(bool frozen) {
   impl_->give([&] { impl_->frozen_ = frozen; });
 }

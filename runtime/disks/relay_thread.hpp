@@ -43,6 +43,9 @@ class relay_thread {
     tls_files tls;             // none: without TLS
     std::string owner;         // the text of vm.json for the copies
     std::uint64_t lag_ms = 0;  // copies::relay::settings
+    // For a guest that comes with its memory: as after close(). QEMU is greeted, nothing is written
+    // or dialled, and nobody needs the folders' locks before reopen().
+    bool closed = false;
   };
 
   /// What the guest should do now. It starts paused (QEMU -S).
@@ -80,6 +83,8 @@ class relay_thread {
   /// that it had before `qemu` may be empty: then QEMU goes on with the socket that it has. `disks`
   /// as in settings. What cannot be opened is a note, and closed() stays.
   void reopen(std::vector<disk> disks);
+  /// As copies::relay::spare_guest. It ends with reopen(), too.
+  void spare_guest(bool spared);
   /// Its node has no lease, and others may write to the copies by now. Until it has one again
   /// nothing happens here, and no time passes: no message leaves, also none that was on its way,
   /// nothing is stamped or wished for.

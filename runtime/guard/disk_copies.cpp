@@ -11,8 +11,8 @@ using copies::change;
 using copies::copy_state;
 using nlohmann::json;
 
-constexpr std::array change_names{"progress", "open",    "close", "out",
-                                  "rewrite",  "in_sync", "refit", "verify"};
+constexpr std::array change_names{"progress", "open",  "close",  "out",      "rewrite",
+                                  "in_sync",  "refit", "verify", "hand_over"};
 constexpr std::array state_names{"in_sync", "out", "rewritten"};
 
 template <class Enum, std::size_t N>
@@ -41,9 +41,18 @@ std::string encode(const copies::decision& d) {
                       {"stamp", c.stamp},
                       {"placed", c.placed},
                       {"address", c.address}});
-  return json{{"generation", d.generation}, {"open", d.open},
-              {"opener", d.opener},         {"copies", std::move(copies)},
-              {"verify", d.verify},         {"repair_from", d.repair_from.value()}}
+  return json{{"generation", d.generation},
+              {"open", d.open},
+              {"opener", d.opener},
+              {"copies", std::move(copies)},
+              {"verify", d.verify},
+              {"repair_from", d.repair_from.value()},
+              {"vm", json{{"generation", d.vm.generation},
+                          {"node", d.vm.node.value()},
+                          {"placed", d.vm.placed},
+                          {"to", d.vm.to.value()},
+                          {"verify", d.vm.verify},
+                          {"came_with", d.vm.came_with}}}}
       .dump();
 }
 
@@ -68,6 +77,8 @@ std::string encode(const copies::wish& w) {
               {"differed", w.differed},
               {"verify", w.verify},
               {"unreadable", w.unreadable},
+              {"vm_generation", w.vm_generation},
+              {"still_ms", w.still_ms},
               {"found", std::move(found)}}
       .dump();
 }
@@ -81,6 +92,13 @@ tl::expected<copies::decision, error> decode_decision(std::string_view text) {
     d.opener = j.at("opener").get<std::uint64_t>();
     d.verify = j.value("verify", std::uint64_t{0});
     d.repair_from = node_id{j.value("repair_from", std::uint64_t{0})};
+    if (const auto vm = j.find("vm"); vm != j.end())
+      d.vm = {.generation = vm->at("generation").get<std::uint64_t>(),
+              .node = node_id{vm->at("node").get<std::uint64_t>()},
+              .placed = vm->at("placed").get<std::uint64_t>(),
+              .to = node_id{vm->at("to").get<std::uint64_t>()},
+              .verify = vm->at("verify").get<bool>(),
+              .came_with = vm->at("came_with").get<std::uint64_t>()};
     for (const auto& c : j.at("copies"))
       d.copies.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
                           .state = by_name<copy_state>(state_names, c.at("state")),
@@ -105,6 +123,8 @@ tl::expected<copies::wish, error> decode_wish(std::string_view text) {
     for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());
     w.verify = j.value("verify", std::uint64_t{0});
     w.unreadable = j.value("unreadable", std::uint64_t{0});
+    w.vm_generation = j.value("vm_generation", std::uint64_t{0});
+    w.still_ms = j.value("still_ms", std::uint64_t{0});
     for (const auto& f : j.value("found", json::array()))
       w.found.push_back({.node = node_id{f.at("node").get<std::uint64_t>()},
                          .differing = f.at("differing").get<std::uint64_t>(),

@@ -104,6 +104,7 @@ tl::expected<void, error> carry_out(pb::Vm& vm, const pb::CopiesChange& change,
       return refit(vm);
     case pb::CopiesChange::PROGRESS:
     case pb::CopiesChange::VERIFY:
+    case pb::CopiesChange::HAND_OVER:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

@@ -51,6 +51,7 @@ reason told_of(const pb::CopiesChange& change) {
     case pb::CopiesChange::REWRITE:
     case pb::CopiesChange::REFIT:
     case pb::CopiesChange::VERIFY:
+    case pb::CopiesChange::HAND_OVER:
     case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
     case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
       break;

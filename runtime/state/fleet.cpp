@@ -269,7 +269,7 @@ void fleet::charge(const pb::Vm& vm, sign s) {
   const auto seat = seat_of(vm);
   if (!seat) return;
   charge_node(seat, needs_here(vm), s, &vm);
-  charge_group(vm, s);
+  charge_group(vm, seat, s);
 }
 
 /// It takes its place on the nodes that have it.
@@ -316,8 +316,7 @@ void fleet::charge_node(node_id where, const resources& needs, sign s, const pb:
   replace_usage(*n, std::move(now));
 }
 
-void fleet::charge_group(const pb::Vm& vm, sign s) {
-  const node_id where = seat_of(vm);
+void fleet::charge_group(const pb::Vm& vm, node_id where, sign s) {
   std::vector<std::string> groups;
   if (auto group = group_of(vm); !group.empty()) groups.push_back(std::move(group));
   for (const auto port : ports_of(vm)) groups.push_back(port_name(port));

@@ -217,7 +217,7 @@ class fleet {
   void charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes, sign s);
   /// `seated`: the VM that is counted there; null for a mere copy.
   void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated);
-  void charge_group(const pb::Vm& vm, sign s);
+  void charge_group(const pb::Vm& vm, node_id where, sign s);
   void count_node(const node_usage& n, sign s);
   void replace_usage(const node_usage& old, node_usage now);
   void moved(bool placement);

@@ -75,6 +75,9 @@ inline constexpr std::uint32_t machines_level = 2;
 /// From there on a drain remembers its VMs: it waits until they run, and can bring them back.
 inline constexpr std::uint32_t drains_level = 2;
 
+/// From there on a VM moves with its memory where it can.
+inline constexpr std::uint32_t live_moves_level = 2;
+
 /// Members whose programs do not know the rules of `level`, by id. A witness does not register: it
 /// counts as one of them unless it is among `vouched`, which its hello has to say.
 [[nodiscard]] std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
