@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -17,7 +16,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,6 +35,7 @@
 #include "runtime/guard/files.hpp"
 #include "runtime/guard/freezer.hpp"
 #include "runtime/guard/guard_disks.hpp"
+#include "runtime/guard/guard_impl.hpp"
 #include "runtime/guard/lease_watch.hpp"
 #include "runtime/guard/monitor.hpp"
 #include "runtime/guard/record.hpp"
@@ -47,19 +46,11 @@ namespace {
 
 constexpr int listen_fd = 3;
 constexpr int lock_fd = 4;  // and behind it the locks of copied disks
-constexpr std::size_t controls_max = 8;
-constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // what was decided about copies
-constexpr std::uint64_t disks_close_ms = 5000;               // for that to be decided
 constexpr std::uint64_t orphan_deadline_ms = 5000;
 constexpr std::uint64_t signal_grace_ms = 200;  // between those of a VM and of its guard
 constexpr console_limits error_limits{.file_bytes = 64 * limits::KiB, .files = 2};
 
-void complain(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
-
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::size_t last_lines = 100;  // of the console, in which a kernel says why it panicked
-
-std::uint64_t now_ms() { return boottime_ns() / ns_per_ms; }
 
 struct channel {
   unique_fd read;
@@ -71,95 +62,22 @@ std::optional<channel> make_channel() {
   return channel{unique_fd{fds[0]}, unique_fd{fds[1]}};
 }
 
-/// One VM from its start to its recorded end.
-class guard {
- public:
-  guard(launch_plan plan, bool use_lease)
-      : plan_(std::move(plan)), lease_(use_lease ? std::optional{plan_.lease} : std::nullopt) {}
+}  // namespace
 
-  int run() {
-    if (auto ready = prepare(); !ready) {
-      complain(ready.error().message);
-      return EXIT_FAILURE;
-    }
-    if (start()) {
-      while (!child_ended_) turn();
-      conclude();
-    }
-    publish(true);
-    return 0;
+void complain(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
+
+int guard::run() {
+  if (auto ready = prepare(); !ready) {
+    complain(ready.error().message);
+    return EXIT_FAILURE;
   }
-
- private:
-  tl::expected<void, error> prepare();
-  /// The VM's cgroup, its working directory, which it returns, and QEMU's monitor.
-  tl::expected<std::string, error> prepare_place();
-  /// The VM's links, for which rights are needed that nothing has that is started from then on.
-  tl::expected<std::vector<unique_fd>, error> open_taps();
-  bool start();
-  void turn();
-  void conclude();
-  void follow_lease();
-  void halt();
-  void freeze();
-  void go_on();
-  void pause_process(bool pause);
-  [[nodiscard]] std::uint64_t guest_ms() const { return now_ms() - stood_ms_; }
-  void on_signal();
-  void begin_stop(int signal);
-  void await_signal();
-  void ask_to_stop();
-  void on_stop_timer();
-  [[nodiscard]] int wait_ms() const;
-  void on_control(int fd);
-  void on_disks();
-  void close_disks();
-  void obey(std::string_view command, std::vector<unique_fd>& files);
-  void accept_control();
-  void drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes);
-  void look_for_ready(std::string_view console);
-  void kill_vm(ended_by by, const std::string& reason);
-  void note_end(const siginfo_t& info);
-  void describe_end();
-  void publish(bool durable);
-  void end_before_start(ended_by by, std::string reason);
-  [[nodiscard]] bool is_qemu() const { return plan_.backend == backend_kind::qemu; }
-
-  launch_plan plan_;
-  lease_watch lease_;
-  guard_state state_;
-  std::optional<console_writer> console_;
-  std::optional<console_writer> errors_;
-  vm_cgroup cgroup_;
-  freezer freezer_;
-  unique_fd listen_;
-  unique_fd lock_;
-  unique_fd signals_;
-  unique_fd output_;     // the VM's console
-  unique_fd error_out_;  // QEMU's stderr
-  std::string recent_;   // of the console, while the guest is not ready: less than its ready text
-  unique_fd input_;      // write end of the VM's stdin: kept open, others write there
-  struct control {
-    unique_fd fd;
-    std::string input;  // unfinished
-    std::vector<unique_fd> files;
-  };
-  std::map<int, control> controls_;
-  std::optional<guard_monitor> monitor_;  // of QEMU
-  std::vector<unique_fd> disk_locks_;     // until disks_ has them
-  std::unique_ptr<guard_disks> disks_;    // null: none of them has copies elsewhere
-  std::optional<disk_fitter> fitter_;     // where there is a monitor
-  std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
-  std::uint64_t ask_again_ms_ = 0;
-  std::string stop_cause_;
-  bool frozen_ = false;          // nothing of the VM runs; state_.frozen: or will in a moment
-  std::uint64_t frozen_ms_ = 0;  // since when
-  std::uint64_t stood_ms_ = 0;   // all the time that it was, which no deadline of the guest counts
-  bool term_waits_ = false;      // a process is asked to end when it goes on
-  bool child_ended_ = false;
-  bool asked_ = false;                 // to end, in good order
-  std::optional<ended_by> killed_by_;  // set by the first kill that was ours
-};
+  if (start()) {
+    while (!child_ended_) turn();
+    conclude();
+  }
+  publish(true);
+  return 0;
+}
 
 tl::expected<void, error> guard::prepare() {
   // Copies above the standard range, closed on exec; whatever else was inherited is closed.
@@ -218,7 +136,11 @@ tl::expected<std::string, error> guard::prepare_place() {
   if (plan_.guard_qmp && !(monitor_ = guard_monitor::open()))
     return tl::unexpected(system_error("cannot make a monitor"));
   state_.pauses = monitor_.has_value();
-  if (monitor_) fitter_.emplace(plan_, *monitor_, disks_, state_);
+  if (monitor_) {
+    fitter_.emplace(plan_, *monitor_, disks_, state_);
+    memory_.emplace(*monitor_, state_.memory, plan_.incoming);
+    state_.halted = plan_.incoming;
+  }
   if (!plan_.copied.folders.empty()) {
     auto disks = guard_disks::start(plan_.copied, std::move(disk_locks_));
     if (!disks) return tl::unexpected(disks.error());
@@ -307,7 +229,8 @@ void guard::turn() {
                           {output_.get(), POLLIN, 0},  // -1 is skipped by poll
                           {error_out_.get(), POLLIN, 0},
                           {monitor_ ? monitor_->fd() : -1, POLLIN, 0},
-                          {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0}};
+                          {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
+                          {memory_ ? memory_->fd() : -1, POLLIN, 0}};
   const std::size_t fixed = fds.size();
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
@@ -318,12 +241,32 @@ void guard::turn() {
   if (fds[2].revents != 0) accept_control();
   if (fds[3].revents != 0) drain(output_, *console_, 256 * limits::KiB);
   if (fds[4].revents != 0) drain(error_out_, *errors_, 64 * limits::KiB);
-  if (fds[5].revents != 0) fitter_->hear(monitor_->read());
-  if (fds[5].revents != 0 && disks_) disks_->look_at(*monitor_);
+  if (fds[5].revents != 0) on_monitor();
   if (fds[6].revents != 0 && !frozen_) on_disks();
+  if (fds[7].revents != 0) memory_->read();
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
+  if (memory_ && !frozen_ && !child_ended_) on_memory();
+}
+
+void guard::on_monitor() {
+  const auto events = monitor_->read();
+  fitter_->hear(events);
+  memory_->hear(events);
+  if (disks_) disks_->look_at(*monitor_);
+}
+
+void guard::on_memory() {
+  if (!memory_->tick(guest_ms())) return;
+  state_.halted = is_halted();
+  publish(false);
+}
+
+/// Said for as long as the guard may keep the guest from running, so that nobody takes it for
+/// paused by a person.
+bool guard::is_halted() const {
+  return state_.frozen || (disks_ && !disks_->lets_run()) || (memory_ && memory_->holds_guest());
 }
 
 void guard::follow_lease() {
@@ -369,7 +312,8 @@ void guard::freeze() {
 /// still stands still.
 void guard::go_on() {
   if (!state_.frozen || killed_by_) return;
-  state_.frozen = state_.halted = false;
+  state_.frozen = false;
+  state_.halted = is_halted();
   if (std::exchange(frozen_, false)) {
     stood_ms_ += now_ms() - frozen_ms_;
     freezer_.thaw();
@@ -471,6 +415,8 @@ void guard::on_stop_timer() {
 int guard::wait_ms() const {
   const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
   auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
+  if (const auto due = memory_ && !frozen_ ? memory_->deadline() : std::nullopt)
+    next = std::min(next, *due + stood_ms_);
   if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
   if (next == UINT64_MAX) return -1;
   const std::uint64_t now = now_ms();
@@ -551,123 +497,6 @@ void guard::look_for_ready(std::string_view console) {
     recent_.erase(0, recent_.size() - plan_.ready_text.size() + 1);
   }
 }
-
-void guard::accept_control() {
-  unique_fd fd{::accept4(listen_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)};
-  // A host without descriptors: who waits goes on waiting, and the loop must not turn for it.
-  if (!fd && (errno == ENFILE || errno == EMFILE)) ::poll(nullptr, 0, 100);
-  if (!fd || controls_.size() >= controls_max) return;
-  const std::string line = encode(state_) + "\n";
-  ::send(fd.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-  const int key = fd.get();
-  controls_.emplace(key, control{std::move(fd), {}, {}});
-}
-
-void guard::on_control(int fd) {
-  const auto found = controls_.find(fd);
-  if (found == controls_.end()) return;
-  std::array<char, 256> block{};
-  auto& [socket, input, files] = found->second;
-  const ssize_t n = receive_with_files(fd, block, files);
-  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
-  if (n > 0) input.append(block.data(), static_cast<std::size_t>(n));
-  for (auto end = input.find('\n'); end != std::string::npos; end = input.find('\n')) {
-    obey(std::string_view{input}.substr(0, end), files);
-    input.erase(0, end + 1);
-  }
-  if (n <= 0 || input.size() > command_max_bytes) controls_.erase(found);
-}
-
-void guard::on_disks() {
-  const auto before = encode(state_);
-  const bool was_halted = state_.halted;
-  disks_->hear(state_);
-  state_.halted = state_.halted || state_.frozen;
-  // Halted is said for as long as it lasts, so that nobody takes the guest for paused by a person.
-  const bool goes_on = was_halted && !state_.halted;
-  if (goes_on) disks_->command(*monitor_);
-  if (encode(state_) != before) publish(false);
-  if (!goes_on) disks_->command(*monitor_);
-  if (disks_->lets_run()) fitter_->go_on();
-}
-
-/// Nothing of the VM lives any more. That all copies have all of its disk is the cluster's to
-/// decide, by way of a supervisor; where there is none, the next start compares them.
-void guard::close_disks() {
-  if (!disks_) return;
-  if (frozen_) return disks_.reset();  // by now others decide
-  disks_->qemu_ended();
-  const std::uint64_t until =
-      now_ms() + disks_close_ms + std::uint64_t{plan_.copied.lag_seconds} * 1'000;
-  for (std::uint64_t now = now_ms(); !disks_->finished() && now < until; now = now_ms()) {
-    std::vector<pollfd> fds{{disks_->fd(), POLLIN, 0}, {listen_.get(), POLLIN, 0}};
-    const std::size_t fixed = fds.size();
-    for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
-    if (::poll(fds.data(), fds.size(), static_cast<int>(until - now)) < 0) continue;  // EINTR
-    if (fds[0].revents != 0) on_disks();
-    if (fds[1].revents != 0) accept_control();
-    for (std::size_t i = fixed; i < fds.size(); ++i)
-      if (fds[i].revents != 0) on_control(fds[i].fd);
-  }
-  disks_.reset();
-  state_.halted = false;
-  state_.wish.clear();
-}
-
-/// One that is frozen does so when it goes on.
-void guard::pause_process(bool pause) {
-  const auto group = -static_cast<pid_t>(state_.pid);
-  if (!frozen_ && ::kill(group, pause ? SIGSTOP : SIGCONT) != 0) return;
-  state_.phase = pause ? guard_phase::paused : guard_phase::running;
-  publish(false);
-}
-
-void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
-  constexpr std::string_view decide = "decide ";
-  constexpr std::string_view fit = "disks ";
-  constexpr std::string_view unplug = "unplug ";
-  if (command.starts_with(decide)) {
-    if (disks_) disks_->decide(command.substr(decide.size()));
-  } else if (child_ended_) {
-    return;  // its pid may be another process's by now
-  } else if (command.starts_with(fit)) {
-    auto fitted = fitter_ ? fitter_->fit(command.substr(fit.size()), std::exchange(files, {}))
-                          : tl::unexpected(make_error(errc::unsupported, "there is no QEMU"));
-    if (!fitted) complain(fitted.error().message);
-  } else if (command.starts_with(unplug)) {
-    if (fitter_) fitter_->unplug(command.substr(unplug.size()), guest_ms());
-  } else if (command == "close") {
-    if (disks_) disks_->close();
-  } else if (command == "kill") {
-    kill_vm(ended_by::command, "");
-  } else if (command == "term") {
-    ask_to_stop();
-  } else if (command == "stop" || command == "cont") {
-    const bool pause = command == "stop";
-    // By one monitor, so that nobody lets the guest run while something else holds it.
-    if (monitor_)
-      pause ? monitor_->hold(guard_monitor::cause::person)
-            : monitor_->let_go(guard_monitor::cause::person);
-    else
-      pause_process(pause);
-  } else {
-    complain("unknown command");
-  }
-}
-
-void guard::publish(bool durable) {
-  const std::string text = encode(state_) + "\n";
-  if (auto written = write_file(name_of::state, text, durable); !written) {
-    complain(written.error().message);
-    // How the VM ended must not be lost with a full disk: it would be started again.
-    if (auto instead = overwrite_file(name_of::state, text, false); !instead)
-      complain(instead.error().message);
-  }
-  for (const auto& [fd, unused] : controls_)
-    ::send(fd, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-}
-
-}  // namespace
 
 int guard_main(int argc, char** argv) {
   const bool use_lease = !(argc == 2 && std::strcmp(argv[1], "--no-lease") == 0);

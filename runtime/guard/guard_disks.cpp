@@ -119,6 +119,7 @@ void guard_disks::command(guard_monitor& qemu) {
     qemu.let_go(guard_monitor::cause::copies);
   }
   told_ = should_;
+  look_at(qemu);
 }
 
 void guard_disks::look_at(guard_monitor& qemu) {

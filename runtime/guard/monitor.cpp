@@ -43,6 +43,10 @@ void guard_monitor::press_power_button() {
 
 void guard_monitor::hold(cause why) {
   held_.set(static_cast<std::size_t>(why));
+  if (stands_) {
+    stood_still_ = stood_still_ || why == cause::copies;
+    return;
+  }
   if (why != cause::copies) return say("stop");
   stopping_ = true;
   stood_still_ = false;
@@ -52,7 +56,12 @@ void guard_monitor::hold(cause why) {
 /// Also where it was not held: QEMU itself stops a guest whose disk is full.
 void guard_monitor::let_go(cause why) {
   held_.reset(static_cast<std::size_t>(why));
-  if (held_.none()) say("cont");
+  if (held_.none()) {
+    stands_ = false;
+    return say("cont");
+  }
+  // After a stream that failed QEMU lets the guest go on by itself.
+  if (why == cause::memory && !stands_) say("stop");
 }
 
 void guard_monitor::hear(const qmp_message& m) {

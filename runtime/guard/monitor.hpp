@@ -32,13 +32,21 @@ class guard_monitor {
   unique_fd remote;
 
   /// Why the guest stands still. It goes on when none of these is left.
-  enum class cause : std::uint8_t { person, copies, lease };
-  static constexpr std::size_t causes = 3;
+  enum class cause : std::uint8_t { person, copies, lease, memory };
+  static constexpr std::size_t causes = 4;
   /// QEMU stops the guest, with nothing of it under way; of `copies` take_stood_still() says when.
   void hold(cause why);
   void let_go(cause why);
   /// QEMU was started with its guest stopped, for the sake of its copies.
   void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::copies)); }
+  /// Its memory is on its way: whatever else lets go, the guest is not told to go on.
+  void keep_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
+  /// It stands still for that until nothing holds it, and hold() need not tell QEMU: that would
+  /// flush disks whose relay is closed, and wait for ever.
+  void stands_for_memory() noexcept {
+    keep_for_memory();
+    stands_ = true;
+  }
   /// True once, when what hold(copies) asked for is so.
   [[nodiscard]] bool take_stood_still() noexcept { return std::exchange(stood_still_, false); }
   /// A guest that somebody has paused or that has suspended itself would not hear it, and goes on
@@ -70,6 +78,7 @@ class guard_monitor {
   std::uint64_t last_stop_ = 1;  // id of the last command to stop
   bool stopping_ = false;        // it is not answered yet
   bool stood_still_ = false;
+  bool stands_ = false;  // stands_for_memory()
   std::bitset<causes> held_;
   std::uint64_t last_question_ = first_question;
   std::map<std::uint64_t, answer_handler> asked_;

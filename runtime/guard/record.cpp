@@ -13,6 +13,7 @@ using nlohmann::json;
 
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
+constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>
 std::optional<Enum> by_name(const std::array<const char*, N>& names, const std::string& name) {
@@ -62,6 +63,29 @@ copied_disks copied_in(const json& j) {
       {tls.at(0).get<std::string>(), tls.at(1).get<std::string>(), tls.at(2).get<std::string>()}};
 }
 
+json json_of(const memory_state& m) {
+  return {{"is", memory_names.at(static_cast<std::size_t>(m.is))},
+          {"sent_bytes", m.sent_bytes},
+          {"left_bytes", m.left_bytes},
+          {"total_bytes", m.total_bytes},
+          {"rounds", m.rounds},
+          {"throttle_percent", m.throttle_percent},
+          {"reason", m.reason},
+          {"digest", m.digest}};
+}
+
+memory_state memory_in(const json& j) {
+  using step = memory_state::step;
+  return {by_name<step>(memory_names, j.value("is", "")).value_or(step::none),
+          whole(j, "sent_bytes", std::uint64_t{0}),
+          whole(j, "left_bytes", std::uint64_t{0}),
+          whole(j, "total_bytes", std::uint64_t{0}),
+          whole(j, "rounds", 0U),
+          whole(j, "throttle_percent", 0U),
+          j.value("reason", ""),
+          j.value("digest", "")};
+}
+
 }  // namespace
 
 const char* to_string(backend_kind b) noexcept {
@@ -96,6 +120,10 @@ std::string encode(const launch_plan& p) {
                    {"network_space", p.network_space},
                    {"disks", p.disks},
                    {"ports", p.ports},
+                   {"shape", p.shape},
+                   {"incoming", p.incoming},
+                   {"arrives_as", p.arrives_as},
+                   {"node", p.node},
                    {"copied", json_of(p.copied)}});
 }
 
@@ -136,7 +164,17 @@ std::string encode(const guard_state& s) {
                    {"closed", s.closed},
                    {"disks", s.disks},
                    {"ports", s.ports},
-                   {"disks_reason", s.disks_reason}});
+                   {"disks_reason", s.disks_reason},
+                   {"moves", s.moves},
+                   {"memory", json_of(s.memory)},
+                   {"move_try", s.move_try},
+                   {"move_failure", s.move_failure ? json(*s.move_failure) : json{}},
+                   {"move_said", s.move_said},
+                   {"wants_digest", s.wants_digest},
+                   {"still_ms", s.still_ms ? json(*s.still_ms) : json{}},
+                   {"is_leaving", s.is_leaving},
+                   {"is_arriving", s.is_arriving},
+                   {"wants_locks", s.wants_locks}});
 }
 
 tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
@@ -170,6 +208,10 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.network_space = j.value("network_space", std::string{});
   p.disks = j.value("disks", std::vector<std::string>{});
   p.ports = j.value("ports", std::vector<std::string>{});
+  p.shape = j.value("shape", "");
+  p.incoming = j.value("incoming", false);
+  p.node = whole(j, "node", std::uint64_t{0});
+  p.arrives_as = whole(j, "arrives_as", std::uint64_t{0});
   if (const auto copied = j.find("copied"); copied != j.end()) p.copied = copied_in(*copied);
   if (p.argv.empty()) return tl::unexpected(malformed("no argv"));
   return p;
@@ -211,6 +253,16 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.disks = j.value("disks", std::vector<std::string>{});
   s.ports = j.value("ports", std::vector<std::string>{});
   s.disks_reason = j.value("disks_reason", "");
+  s.moves = j.value("moves", false);
+  if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
+  s.move_try = whole(j, "move_try", std::uint64_t{0});
+  if (!j.value("move_failure", json{}).is_null()) s.move_failure = whole(j, "move_failure", 0U);
+  s.move_said = j.value("move_said", "");
+  s.wants_digest = j.value("wants_digest", false);
+  if (!j.value("still_ms", json{}).is_null()) s.still_ms = whole(j, "still_ms", std::uint64_t{0});
+  s.is_leaving = j.value("is_leaving", false);
+  s.is_arriving = j.value("is_arriving", false);
+  s.wants_locks = j.value("wants_locks", false);
   return s;
 } catch (const json::exception& e) {
   return tl::unexpected(malformed(e.what()));

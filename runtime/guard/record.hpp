@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <tl/expected.hpp>
@@ -89,6 +90,14 @@ struct launch_plan {
   std::vector<std::string>
       taps;                   // names of its links (tap.hpp); QEMU finds them from first_tap_fd on
   std::string network_space;  // where these are; empty: on the host
+  /// qemu: what it was started as (machine_shape.hpp), in text; empty: not known.
+  std::string shape;
+  /// qemu: its guest does not boot, but goes on from a memory that the guard is given.
+  bool incoming = false;
+  /// Of one that comes from another node: the try, by the VM's generation. Its guard starts without
+  /// the locks of its disks.
+  std::uint64_t arrives_as = 0;
+  std::uint64_t node = 0;  // this one
 };
 
 /// Where QEMU finds its end of the guard's monitor, a pair of sockets that exists before QEMU does.
@@ -110,6 +119,25 @@ struct kept_memory {
   std::uint64_t order = 0;  // that came with the word `suspend`; 0: its host shuts down
   std::uint64_t bytes = 0;  // of the file, so far
   std::string why;          // of not_saved and not_loaded, for a person
+};
+
+/// How far a guest's memory is on its way out of its QEMU, or into it (memory_stream.hpp).
+struct memory_state {
+  enum class step : std::uint8_t {
+    none,
+    flowing,
+    whole,  // all of it has gone, or come; the guest stands still
+    failed,
+  };
+  step is = step::none;
+  std::uint64_t sent_bytes = 0;
+  std::uint64_t left_bytes = 0;
+  std::uint64_t total_bytes = 0;
+  std::uint32_t rounds = 0;            // over all that the guest has changed meanwhile
+  std::uint32_t throttle_percent = 0;  // of its processors' time that it does not get
+  std::string reason;                  // failed: for a person
+  std::string digest;                  // whole, where it was asked for: memory_digest.hpp
+  friend bool operator==(const memory_state&, const memory_state&) = default;
 };
 
 struct guard_state {
@@ -153,6 +181,19 @@ struct guard_state {
   std::vector<std::string> disks;  // ids of those that it has now
   std::vector<std::string> ports;  // as in launch_plan
   std::string disks_reason;        // why one has not come, or not gone
+  // qemu: a guest that goes to another node, or comes from one (guard_move.hpp)
+  bool moves = false;  // the guard knows how
+  memory_state memory;
+  std::uint64_t move_try = 0;  // the VM's generation, of the last try to leave
+  bool is_leaving = false;     // that try has not ended
+  /// Why it has failed: copies::move_failure::cause, and its words.
+  std::optional<std::uint32_t> move_failure;
+  std::string move_said;
+  bool wants_digest = false;  // of the memory on the other node
+  std::optional<std::uint64_t>
+      still_ms;              // of a guest that has come and gone on: copies::move_target
+  bool is_arriving = false;  // its guest has not gone on here yet
+  bool wants_locks = false;  // of its disks, to go on here
 };
 
 /// What a supervisor tells a guard whose guest gets other disks: all of them, in order.

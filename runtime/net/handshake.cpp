@@ -12,6 +12,7 @@ namespace blixard::net {
 namespace {
 
 static_assert(static_cast<int>(channel::disk) == pb::Hello::DISK);
+static_assert(static_cast<int>(channel::memory) == pb::Hello::MEMORY);
 static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
 
 std::optional<error> judge_cluster(const hello& theirs, const local_identity& us) {

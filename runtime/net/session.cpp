@@ -259,7 +259,7 @@ void session::greet_dialler(const hello& theirs) {
   auto ours = own_hello(config_);
   ours.chan = theirs.chan;
   conn_.send_hello(encode_hello(ours));
-  if (info_.role == peer_role::peer && info_.chan == channel::disk) return hand_over();
+  if (info_.role == peer_role::peer && is_stream(info_.chan)) return hand_over();
   announce();
 }
 

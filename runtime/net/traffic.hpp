@@ -34,7 +34,7 @@ enum class close_reason : std::uint8_t {
   tls_failed,         // see tls_failure
   crowded_out,        // no hello yet, and too many others came that have none either
   frame_timeout,      // a client's frame did not come to its end in time, or one for it
-  handed_over,        // not closed: another thread goes on with it (channel::disk)
+  handed_over,        // not closed: another thread goes on with it (is_stream)
 };
 inline constexpr std::size_t close_reason_count = 18;
 [[nodiscard]] std::string_view to_string(close_reason r) noexcept;

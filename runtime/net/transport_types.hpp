@@ -22,7 +22,11 @@ namespace blixard::net {
 class tls_credentials;
 
 enum class peer_role : std::uint8_t { client = 0, peer = 1 };
-enum class channel : std::uint8_t { main = 0, bulk = 1, disk = 2 };
+enum class channel : std::uint8_t { main = 0, bulk = 1, disk = 2, memory = 3 };
+/// Its connections carry no frames: they are handed to other threads (`on_stream`).
+[[nodiscard]] constexpr bool is_stream(channel c) noexcept {
+  return c == channel::disk || c == channel::memory;
+}
 
 /// A connection whose handshake is done. Stays the same for the connection's life.
 struct connection_info {
@@ -55,7 +59,7 @@ class transport_handler {
   /// Somebody was not let in, because of TLS: worth a line in the log. Called for a few of them
   /// only; `untold` more since the last call.
   virtual void on_stranger(const address& /*from*/, const error&, std::uint64_t /*untold*/) {}
-  /// A peer has dialled channel::disk and was greeted: the loop is done with the connection, and
+  /// A peer has dialled for a stream and was greeted: the loop is done with the connection, and
   /// whoever takes it goes on, in a thread of its own (byte_stream::move_to). Dropped: closed.
   virtual void on_stream(const connection_info&, std::unique_ptr<byte_stream>) {}
   /// The streams that this peer has dialled so far count no more (transport::key_replaced).

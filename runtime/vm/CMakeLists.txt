@@ -1,7 +1,7 @@
 blixard_library(vm
   SOURCES agent.cpp at_rest.cpp disks.cpp disks_trash.cpp firmware.cpp host.cpp host_stop.cpp image.cpp last_run.cpp launch.cpp
     lifecycle.cpp part.cpp part_agent.cpp part_disks.cpp part_guard.cpp part_qemu.cpp part_reports.cpp part_size.cpp part_snapshots.cpp
-    part_start.cpp qemu.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
+    part_start.cpp qemu.cpp qemu_shape.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
     guest_figures.cpp part_figures.cpp
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
   TOGETHER
@@ -9,7 +9,7 @@ blixard_library(vm
     "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"
     "agent.cpp firmware.cpp host_stop.cpp image.cpp last_run.cpp vm_record.cpp"
     "host.cpp launch.cpp lifecycle.cpp seed.cpp"
-    "part.cpp part_reports.cpp qemu.cpp snapshot.cpp supervisor.cpp vm_entry.cpp"
+    "part.cpp part_reports.cpp qemu.cpp qemu_shape.cpp snapshot.cpp supervisor.cpp vm_entry.cpp"
     "at_rest.cpp disks_trash.cpp part_agent.cpp part_disks.cpp part_snapshots.cpp"
     "part_qemu.cpp part_size.cpp part_start.cpp resize.cpp"
   LINK blixard_guard blixard_base blixard_disks blixard_figures blixard_messages blixard_proto blixard_words

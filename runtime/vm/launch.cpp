@@ -203,6 +203,37 @@ void add_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_
   if (!r.links.empty()) r.ports.clear();  // the node forwards them
 }
 
+/// What its guard and the next supervisor have to know of the machine.
+void note_machine(launch_plan& plan, const qemu_request& r) {
+  for (const auto& disk : r.disks) {
+    const auto folder = disk.path.substr(0, disk.path.rfind('/'));
+    plan.disks.push_back(folder.substr(folder.rfind('/') + 1));
+    if (!disk.name.empty() && !is_microvm(r)) plan.ports.push_back(disk.id);
+  }
+  plan.ports.resize(plan.ports.size() + r.free_ports);
+  plan.accelerator = r.accelerator;
+  plan.guard_qmp = true;  // qemu_argv() sees to it
+  plan.vcpus = r.vcpus;
+  plan.memory_bytes = r.memory_bytes;
+  plan.vcpus_max = r.vcpus_max;
+  plan.memory_max_bytes = r.memory_max_bytes;
+  for (const auto& port : r.ports) plan.forwards.push_back(text_of_forward(port));
+  plan.env = {default_path, "HOME=/nonexistent", "LANG=C.UTF-8"};
+  plan.shape = encode(shape_of(r));
+}
+
+/// It is the run that it was elsewhere, or before.
+void note_run(launch_plan& plan, const machine_shape& shape) {
+  plan.incoming = true;
+  plan.ready_text.clear();
+  plan.ports = shape.disk_ports;
+  plan.vcpus += static_cast<std::uint32_t>(shape.more_processors.size());
+  plan.memory_bytes = shape.run.memory_bytes;
+  plan.restarts = shape.run.restarts;
+  plan.set_index = shape.run.set_index;
+  plan.started_index = shape.run.started_index;
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -222,8 +253,11 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (auto added = add_ports(r, spec); !added) return added;
   // What a snapshot was taken of may have had its system from elsewhere.
   const bool may_boot_from_disk = r.kernel.empty() && !spec.image().empty();
-  if (may_boot_from_disk) {
+  if (may_boot_from_disk)
     if (auto found = add_disks(plan, r, vm, context); !found) return found;
+  if (may_boot_from_disk && context.incoming != nullptr) {
+    r.boots_from_disk = !context.incoming->kernel;  // whatever its guest has written since
+  } else if (may_boot_from_disk) {
     const auto head = r.disks.empty() ? std::string{} : head_of_disk(r.disks.front().path, "raw");
     // Another system in its place is nothing that anybody has asked for.
     if (spec.boots_own_disk() && firmware_of(head) == pb::FIRMWARE_UEFI) return needs_uefi();
@@ -252,24 +286,14 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   leave_room(r, r.accelerator == "kvm" ? host_address_bits() : emulated_address_bits);
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);
   plan.network_space = context.network_space;
+  if (context.incoming != nullptr)
+    if (auto same = take_shape(r, *context.incoming); !same) return same;
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
   facts.opened = facts.opened || !r.disk_image.empty() || !r.disks.empty();
-  for (const auto& disk : r.disks) {
-    const auto folder = disk.path.substr(0, disk.path.rfind('/'));
-    plan.disks.push_back(folder.substr(folder.rfind('/') + 1));
-    if (!disk.name.empty() && !is_microvm(r)) plan.ports.push_back(disk.id);
-  }
-  plan.ports.resize(plan.ports.size() + r.free_ports);
   plan.argv = std::move(*argv);
-  plan.accelerator = r.accelerator;
-  plan.guard_qmp = true;  // qemu_argv() sees to it
-  plan.vcpus = r.vcpus;
-  plan.memory_bytes = r.memory_bytes;
-  plan.vcpus_max = r.vcpus_max;
-  plan.memory_max_bytes = r.memory_max_bytes;
-  for (const auto& port : r.ports) plan.forwards.push_back(text_of_forward(port));
-  plan.env = {default_path, "HOME=/nonexistent", "LANG=C.UTF-8"};
+  note_machine(plan, r);
+  if (context.incoming != nullptr) note_run(plan, *context.incoming);
   return {};
 }
 
@@ -368,9 +392,10 @@ std::string format_in(const launch_plan& plan, const std::string& image) {
 }
 
 tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_context& context) {
-  const pb::Vm vm = as_it_starts(wanted);
+  const pb::Vm vm = context.incoming != nullptr ? as_it_runs_here(wanted) : as_it_starts(wanted);
   launch_plan plan;
   plan.vm = vm.id();
+  plan.node = context.copied.node;
   plan.generation = vm.generation();
   plan.restarts = vm.restarts();
   plan.set_index = plan.started_index = vm.set_index();

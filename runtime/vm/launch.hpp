@@ -38,6 +38,8 @@ struct launch_context {
   copied_disks copied;
   std::uint32_t link_mtu = 0;  // of links to the node's network; 0: it has none
   std::string network_space;   // where that is; empty: on the host
+  /// The guest does not boot, but goes on from its memory, on this machine.
+  const machine_shape* incoming = nullptr;
 };
 
 /// The wish behind a pb::Vm, with the defaults where the policy has zeros.

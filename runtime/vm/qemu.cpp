@@ -31,7 +31,7 @@ bool has_control_characters(std::string_view text) {
 
 tl::expected<void, error> check(const qemu_request& r) {
   for (const auto* text : {&r.binary, &r.name, &r.uuid, &r.kernel, &r.initrd, &r.append,
-                           &r.disk_image, &r.disk_format, &r.seed})
+                           &r.disk_image, &r.disk_format, &r.seed, &r.machine, &r.cpu})
     if (has_control_characters(*text))
       return tl::unexpected(invalid("control characters in a QEMU argument"));
   for (const auto& disk : r.disks)
@@ -96,13 +96,15 @@ void add_disk(arguments& argv, const std::string& node, const std::string& path,
 }
 
 /// A write is done when both have it; what is read comes from here, while that works.
-void add_copied_disk(arguments& argv, const std::string& node, const std::string& path,
-                     int socket) {
+/// Of a guest that comes, the file was written on this host: what is cached of it stays.
+void add_copied_disk(arguments& argv, const std::string& node, const std::string& path, int socket,
+                     bool incoming) {
   const std::string file = node + "-file";
   const std::string copies = node + "-copies";
   argv.insert(argv.end(),
               {"-blockdev",
-               "driver=file,node-name=" + file + ",filename=" + escape_option(path) + frees_zeroes,
+               "driver=file,node-name=" + file + ",filename=" + escape_option(path) + frees_zeroes +
+                   (incoming ? ",drop-cache=off" : ""),
                "-blockdev",
                "driver=nbd,node-name=" + copies +
                    ",server.type=fd,server.str=" + std::to_string(socket) + frees_zeroes,
@@ -128,22 +130,26 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
   }
   const auto attached = static_cast<std::size_t>(
       std::ranges::count_if(r.disks, [](const qemu_disk& disk) { return !disk.name.empty(); }));
-  if (!microvm) add_ports(argv, attached + r.free_ports);
+  if (!microvm)
+    add_ports(argv, r.disk_ports.empty() ? attached + r.free_ports : r.disk_ports.size());
   int socket = guard_monitor_fd;
   std::size_t port = 0;
   for (const auto& disk : r.disks) {
     const bool comes_and_goes = !disk.name.empty();
     const std::string node = comes_and_goes ? node_of_disk(disk.id) : "scratch";
     if (r.copied)
-      add_copied_disk(argv, node, disk.path, ++socket);
+      add_copied_disk(argv, node, disk.path, ++socket, r.incoming);
     else
       add_disk(argv, node, disk.path, "raw");
+    if (comes_and_goes && !r.disk_ports.empty())
+      port =
+          static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
     add_device(argv, node, disk.name, microvm,
                comes_and_goes && !microvm ? name_of_port(port++) : std::string{},
                r.copied ? cannot_trim : "");
   }
   if (!r.seed.empty()) add_seed(argv, r.seed, microvm);
-  if (r.copied) argv.emplace_back("-S");
+  if (r.copied || r.incoming) argv.emplace_back("-S");
 }
 
 void add_network(arguments& argv, const std::vector<qemu_port>& ports, bool microvm) {
@@ -183,6 +189,30 @@ void add_balloon(arguments& argv, bool microvm) {
   argv.insert(argv.end(),
               {"-device", std::string{microvm ? "virtio-balloon-device" : "virtio-balloon-pci"} +
                               ",id=" + balloon_id});
+}
+
+std::string cpu_of(const qemu_request& r) {
+  if (!r.cpu.empty()) return r.cpu;
+  return r.accelerator == "kvm" ? "host" : "max";
+}
+
+/// By the names that resize() gives: the memory finds its place by them.
+void add_plugged(arguments& argv, const qemu_request& r) {
+  using std::to_string;
+  const auto cpu = cpu_of(r);
+  for (const auto& p : r.more_processors)
+    argv.insert(argv.end(), {"-device", cpu.substr(0, cpu.find(',')) + "-x86_64-cpu,id=cpu" +
+                                            to_string(p.number) + ",socket-id=" +
+                                            to_string(p.socket) + ",core-id=" + to_string(p.core) +
+                                            ",thread-id=" + to_string(p.thread)});
+  for (const auto& m : r.more_memory) {
+    const auto memory = "memory" + to_string(m.number);
+    argv.insert(
+        argv.end(),
+        {"-object", "memory-backend-ram,id=" + memory + ",size=" + to_string(m.bytes), "-device",
+         "pc-dimm,id=dimm" + to_string(m.number) + ",memdev=" + memory +
+             ",slot=" + to_string(m.slot) + ",addr=" + to_string(m.address)});
+  }
 }
 
 void add_kernel(arguments& argv, const qemu_request& r) {
@@ -236,7 +266,6 @@ std::string escape_option(std::string_view value) {
 
 tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   if (auto ok = check(r); !ok) return tl::unexpected(ok.error());
-  const bool kvm = r.accelerator == "kvm";
   const bool microvm = is_microvm(r);
   const std::uint64_t mebibytes = (r.memory_bytes + limits::MiB - 1) / limits::MiB;
   arguments argv{r.binary,
@@ -245,11 +274,13 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "-uuid",
                  r.uuid,
                  "-machine",
-                 microvm ? microvm_machine : "q35",
+                 microvm             ? microvm_machine
+                 : r.machine.empty() ? "q35"
+                                     : r.machine,
                  "-accel",
                  r.accelerator,
                  "-cpu",
-                 kvm ? "host" : "max",
+                 cpu_of(r),
                  "-smp",
                  std::to_string(r.vcpus) +
                      (r.vcpus_max > r.vcpus ? ",maxcpus=" + std::to_string(r.vcpus_max) : ""),
@@ -279,13 +310,15 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"};
   if (!r.kernel.empty()) add_kernel(argv, r);
   add_disks(argv, r, microvm);
-  if (!r.ports.empty()) add_network(argv, r.ports, microvm);
+  if (r.user_network || !r.ports.empty()) add_network(argv, r.ports, microvm);
   add_taps(argv, r, microvm);
   add_agent(argv, microvm);
   add_balloon(argv, microvm);
   // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
   // the ISA bus, where it takes no other device's place.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
+  add_plugged(argv, r);
+  if (r.incoming) argv.insert(argv.end(), {"-incoming", "defer"});
   return argv;
 }
 

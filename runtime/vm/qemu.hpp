@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/guard/machine_shape.hpp"
 
 namespace blixard::vm {
 
@@ -28,12 +29,6 @@ struct qemu_disk {
   std::string path;
   std::string name;  // by which the guest finds it: /dev/disk/by-id/virtio-NAME; may be empty
   std::string id;    // of one that was attached
-};
-
-/// To the network of its node.
-struct qemu_link {
-  std::string address;    // hardware address, as text
-  std::uint32_t mtu = 0;  // that the guest is told; 0: none
 };
 
 /// What a VM's QEMU is to be. Paths are absolute or empty.
@@ -62,6 +57,15 @@ struct qemu_request {
   std::vector<qemu_port> ports;
   std::vector<qemu_link> links;          // on the descriptors of tap.hpp
   std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
+  std::string machine;                   // the type of a q35, with its version; empty: the newest
+  std::string cpu;  // the model, with its options; empty: all that the host has
+  /// Its guest does not boot, but goes on from a memory that comes later, on a machine that has got
+  /// the following while it ran.
+  bool incoming = false;
+  std::vector<plugged_processor> more_processors;
+  std::vector<plugged_memory> more_memory;
+  std::vector<std::string> disk_ports;  // the id of the disk in each; none: in their order
+  bool user_network = false;            // also without `ports`
 };
 
 /// With so many address bits a q35 has room for so much memory, with what comes while it runs.
@@ -72,6 +76,12 @@ inline constexpr unsigned emulated_address_bits = 40;
 /// The whole command line. Pure. Errors: errc::invalid_argument (control characters, neither kernel
 /// nor disk, 0 or more than 255 processors, less than 16 MiB, a port 0 or given twice).
 [[nodiscard]] tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r);
+
+/// Of a machine at its start. Pure.
+[[nodiscard]] machine_shape shape_of(const qemu_request& r);
+/// Makes the request that of a QEMU which waits for the memory of this machine. Pure.
+/// Errors: errc::conflict, with what is different.
+[[nodiscard]] tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape);
 
 /// Checks that every file of the request is there, regular and readable.
 /// Errors: errc::not_found and others, with the path and the system's text.

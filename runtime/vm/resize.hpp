@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/guard/machine_shape.hpp"
 #include "runtime/guard/qmp.hpp"
 
 namespace blixard::vm {
@@ -23,9 +24,6 @@ struct machine_size {
   std::vector<std::string> forwards;  // as text_of_forward()
   friend bool operator==(const machine_size&, const machine_size&) = default;
 };
-
-using qmp_execute =
-    std::function<void(const char* command, std::string arguments, qmp_client::answer_handler)>;
 
 /// Of memory that comes while a guest runs: Linux takes no other pieces. Those of one that was
 /// started with 62 GiB or more are larger.

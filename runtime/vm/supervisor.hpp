@@ -46,6 +46,8 @@ class recorder;
 namespace blixard::vm {
 
 struct guest_request;  // guest_request.hpp
+class memory_channel;  // memory_channel.hpp
+struct memory_question;
 
 /// How far disks are that are made of images.
 struct disks_made {
@@ -96,6 +98,8 @@ struct supervisor_options {
   /// What a VM's guard wishes to have decided about the copies of its disks; again while it stands,
   /// every second or so. As on_report.
   std::function<void(vm_id, const copies::wish&)> on_wish;
+  /// Carries the memory of guests between the nodes, and outlives the supervisor; null: none moves.
+  memory_channel* memory = nullptr;
   /// Hears which VMs there are to measure, and outlives the supervisor; null: nobody measures.
   figures::recorder* recorder = nullptr;
   /// A line for the log (level: "info" or "warn"). Called on the supervisor's thread; may be empty.
@@ -138,6 +142,11 @@ class supervisor {
   /// The VM is not this node's any more: it is killed and `gone` reported; its files stay. Any
   /// thread.
   void forget(vm_id id);
+  /// The VM is another node's, and is to come here with its memory; null: no more, and what has
+  /// come of it ends. Any thread.
+  void expect(vm_id id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where = {});
+  /// What the node of such a VM asks. Returns at once. Any thread.
+  void take_question(memory_question question);
   /// The VMs that this node has, each with its pb::Vm.placed_index.
   using placements = std::map<vm_id, std::uint64_t>;
   /// forget() for every known VM that is not in `own`. `may_be_elsewhere`: the node's lease had

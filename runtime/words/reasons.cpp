@@ -7,6 +7,7 @@
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/health.hpp"
 #include "runtime/words/keeping.hpp"
+#include "runtime/words/memory.hpp"
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
 
@@ -461,6 +462,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);
   if (out.empty()) out = of_node(v, why);
+  if (out.empty()) out = of_memory(v, why);
   if (out.empty()) out = of_keeping(v, why);
   if (out.empty()) out = of_task(v, why, cause);
   if (out.empty()) out = of_health(why, cause);
