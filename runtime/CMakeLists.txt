@@ -1,5 +1,5 @@
 foreach(part base words raft storage state copies routing cache consensus net disks guard figures vm network repl shell client
-    images api)
+    backups images api)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()

@@ -1,6 +1,7 @@
 # What every part may use: units, addresses, the nearest spelling, the node's configuration.
 blixard_library(base
   SOURCES
+    backup_target.cpp
     capabilities.cpp
     config.cpp
     descriptors.cpp

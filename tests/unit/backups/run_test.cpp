@@ -1,0 +1,288 @@
+// Claims about what a node has restic do, and when it ends it. A script stands in for restic; the
+// real one is in tests/integration/stores.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstdlib>
+#include <filesystem>
+#include <string>
+#include <thread>
+
+#include "runtime/backups/service.hpp"
+#include "runtime/backups/store.hpp"
+#include "runtime/base/process.hpp"
+#include "runtime/base/system.hpp"
+#include "tests/unit/base/temporary_folder.hpp"
+
+namespace blixard::backups {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+
+template <class F>
+bool eventually(F holds) {
+  using namespace std::chrono_literals;
+  const auto until = std::chrono::steady_clock::now() + 60s;
+  while (!holds() && std::chrono::steady_clock::now() < until) std::this_thread::sleep_for(5ms);
+  return holds();
+}
+
+class runs : public testing::Test {
+ protected:
+  runs() {
+    // NOLINTBEGIN(concurrency-mt-unsafe): there is no other thread yet
+    path_ = ::getenv("PATH");
+    ::setenv("PATH", (folder.path() + ":" + path_).c_str(), 1);
+    // NOLINTEND(concurrency-mt-unsafe)
+    work.run.set_id(5);
+    work.run.set_policy("nightly");
+    work.run.set_date(20261226);
+    work.run.set_attempt(1);
+    work.run.set_url("/b");
+    work.run.mutable_keep()->set_days(2);
+    work.target.set_url("/b");
+    work.target.set_secrets("RESTIC_PASSWORD=hush");
+    work.save_state = [](const std::string& path, const auto&) {
+      return write_file(path, "state", false);
+    };
+    here.folder = folder / "work";
+    restic("");
+  }
+  ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
+
+  /// `cases`: of a shell, on "STORE WORDS". They come before those of a store that is in order.
+  void restic(const std::string& cases) const {
+    const auto script = "#!/bin/sh\ncd " + folder.path() + R"(
+store=${3##*/}; store=${store#0000000000000000}; shift 5
+fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
+hang() { echo $$ >>pids; exec sleep 600; }
+echo "$store $*" >>calls
+case "$store $*" in
+)" + cases + R"(
+"-"?" snapshots"*) fail "config: no such file or directory" ;;
+*" snapshots"*) cat listed 2>/dev/null || echo '[]' ;;
+*" backup"*) echo '{"message_type":"summary","data_added":3,"snapshot_id":"ee"}' ;;
+*" tag"*) echo "modified tags on 1 snapshots" ;;
+esac
+)";
+    ASSERT_TRUE(write_file(folder / "restic", script, false));
+    ::chmod((folder / "restic").c_str(), 0700);
+    std::filesystem::remove(folder / "calls");
+  }
+
+  void has_old_backups() const {
+    const auto one = [](const char* id, const std::string& tags) {
+      return std::string{R"({"id":")"} + id + R"(","tags":[)" + tags + "]}";
+    };
+    const std::string own = R"("good","policy=nightly",)";
+    ASSERT_TRUE(write_file(folder / "listed",
+                           "[" + one("a1", own + R"("taken=1","date=20261224")") + "," +
+                               one("a2", own + R"("taken=2","date=20261225")") + "," +
+                               one("b1", R"("policy=nightly","taken=3","date=20261225")") + "," +
+                               one("c1", R"("good","policy=other","taken=4","date=20200101")") +
+                               "," + one("d1", R"("by hand")") + "]",
+                           false));
+  }
+
+  [[nodiscard]] pb::RunEnd run() const {
+    return carry_out(
+        work, here, [](auto...) { return true; }, [] { return true; });
+  }
+  [[nodiscard]] std::string calls() const { return read_file(folder / "calls").value_or(""); }
+  [[nodiscard]] std::string pids() const { return read_file(folder / "pids").value_or(""); }
+  [[nodiscard]] bool hangs() const {
+    return pids().ends_with('\n') && process_start_time(std::stoi(pids())).has_value();
+  }
+  [[nodiscard]] backup_target target() const {
+    return parse_target("/b", work.target.secrets()).value();
+  }
+
+  test::temporary_folder folder;
+  assignment work;
+  workplace here;
+
+ private:
+  std::string path_;
+};
+
+TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked) {
+  has_old_backups();
+  work.run.set_prunes(true);
+  work.run.set_subset(7);
+  const auto end = run();
+  EXPECT_EQ(end.said(), "");
+  EXPECT_THAT(calls(), testing::EndsWith(",policy=nightly,date=20261226,bytes=5 .\n"
+                                         " check --read-data-subset=7/30\n"
+                                         " tag --add good ee\n forget b1 a1\n prune\n"));
+  EXPECT_TRUE(end.pruned());
+  EXPECT_EQ(end.added_bytes(), 3U);
+  EXPECT_FALSE(std::filesystem::exists(here.folder));
+}
+
+TEST_F(runs, forget_nothing_unless_the_new_backup_is_good) {
+  has_old_backups();
+  for (const auto* failing : {R"(" backup"*) fail "a file could not be read" 3 ;;)",
+                              R"(" check"*) kill -9 $$ ;;)", R"(" tag"*) ;;)"}) {
+    restic(failing);
+    EXPECT_NE(run().error(), 0U) << failing;
+    EXPECT_THAT(calls(), Not(HasSubstr("forget"))) << failing;
+  }
+}
+
+TEST_F(runs, are_good_even_if_older_backups_cannot_be_deleted) {
+  has_old_backups();
+  restic(R"(" forget"*) fail "Access Denied" ;;)");
+  const auto end = run();
+  EXPECT_EQ(end.error(), 0U);
+  EXPECT_THAT(end.warning(), HasSubstr("older backups were not deleted"));
+}
+
+TEST_F(runs, take_a_living_lock_away_only_in_a_later_attempt_which_then_does_not_prune) {
+  has_old_backups();
+  work.run.set_prunes(true);
+  restic(R"(" unlock --remove-all") touch free ;;
+            " check"*) [ -e free ] || fail "repository is already locked" ;;)");
+  EXPECT_EQ(static_cast<errc>(run().error()), errc::conflict);
+  EXPECT_THAT(calls(), Not(HasSubstr("--remove-all")));
+  work.run.set_attempt(2);
+  const auto end = run();
+  EXPECT_EQ(end.said(), "");
+  EXPECT_FALSE(end.pruned());
+  EXPECT_THAT(calls(), Not(HasSubstr("prune")));
+}
+
+TEST_F(runs, make_no_store_where_the_catalog_is_missing) {
+  restic(R"(*" snapshots"*|"catalog "*) fail "config: no such file or directory" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("the target /b is empty, or not mounted"));
+  EXPECT_THAT(calls(), Not(HasSubstr("init")));
+}
+
+TEST_F(runs, leave_damaged_stores_up_to_a_limit) {
+  restic(R"(" snapshots"*|-[2-7]" snapshots"*) fail "ciphertext verification failed" ;;)");
+  EXPECT_THAT(run().store(), testing::EndsWith("-" + std::to_string(stores_max)));
+  restic(R"(*" snapshots"*) fail "ciphertext verification failed" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("-8 is damaged"));
+}
+
+TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
+  restic(R"(*) cat /proc/$$/cmdline /proc/$$/environ >seen; cat /dev/fd/3 /dev/fd/3; nice ;;)");
+  const auto said = run_restic(target(), "s", {{"version"}}, {}).value();
+  EXPECT_THAT(said, testing::MatchesRegex("hushhush1[0-9]\n"));
+  const auto seen = read_file(folder / "seen").value();
+  EXPECT_THAT(seen, HasSubstr("GOMAXPROCS=1"));
+  EXPECT_THAT(seen, Not(HasSubstr("hush")));
+  EXPECT_THAT(seen, Not(HasSubstr("HOME=")));
+}
+
+TEST_F(runs, never_start_restic_for_s3_without_keys) {
+  const auto said = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
+  EXPECT_EQ(said.error().cause, trouble::keys_refused);
+  EXPECT_EQ(calls(), "");
+}
+
+TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
+  restic("*) hang ;;");
+  EXPECT_EQ(run_restic(target(), "s", {{"check"}, std::chrono::seconds{0}}, {}).error().cause,
+            trouble::stalled);
+  restic("*) echo 'retrying after 1s: read-only file system' >&2; hang ;;");
+  EXPECT_EQ(run().said(), "the target /b is read-only");
+}
+
+TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
+  const store from{target(), "s"};
+  restic("*) echo half; fail 'ciphertext verification failed' ;;");
+  EXPECT_EQ(from.dump("a1", "disk.qcow2", folder / "disk").error().cause, trouble::damaged);
+  EXPECT_FALSE(std::filesystem::exists(folder / "disk"));
+  restic("*) echo four ;;");
+  EXPECT_TRUE(from.dump("a1", "disk.qcow2", folder / "disk", 5));
+  EXPECT_FALSE(from.dump("a1", "disk.qcow2", folder / "disk", 4));
+}
+
+TEST_F(runs, of_errands_are_bounded_and_each_is_its_askers) {
+  restic("*) hang ;;");
+  errands all;
+  pb::StoreErrand errand;
+  *errand.mutable_target() = work.target;
+  errand.mutable_list();
+  for (std::uint64_t id = 1; id <= errands::at_once; ++id) {
+    errand.set_id(id);
+    EXPECT_FALSE(all.ask(errand, "alice", {}).value().ended());
+  }
+  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::overloaded);
+  errand.set_again(true);
+  EXPECT_TRUE(all.ask(errand, "alice", {}));
+  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::invalid_state);
+}
+
+TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
+  errands all;
+  pb::StoreErrand errand;
+  errand.mutable_list();
+  for (std::uint64_t id = 0; id <= errands::known_max; ++id) {
+    errand.set_id(id);
+    ASSERT_TRUE(eventually([&] { return all.ask(errand, "alice", {}).value().ended(); }));
+  }
+  errand.set_again(true);
+  errand.set_id(1);
+  EXPECT_TRUE(all.ask(errand, "alice", {}));
+  errand.set_id(0);
+  EXPECT_FALSE(all.ask(errand, "alice", {}));
+}
+
+/// A service whose restic hangs in the middle of a run.
+class served : public runs {
+ protected:
+  void SetUp() override {
+    restic(R"(" check"*) hang ;;)");
+    node.start(0);
+    ASSERT_TRUE(node.hear(5, false));
+    node.begin(work);
+    ASSERT_TRUE(eventually([this] { return hangs(); }));
+  }
+  [[nodiscard]] service::settings settings() {
+    service::settings s;
+    s.here = here;
+    s.propose = [this](const pb::Command& c) {
+      if (!c.has_run_end()) return;
+      code = static_cast<errc>(c.run_end().error());
+      ++ends;
+    };
+    s.has_lease = [this] { return has_lease.load(); };
+    s.log = [](const char*, const std::string&) {};
+    s.say_again = std::chrono::milliseconds{5};
+    return s;
+  }
+
+  std::atomic<bool> has_lease{true};
+  std::atomic<errc> code{errc::ok};
+  std::atomic<int> ends{0};
+  service node{settings()};
+};
+
+TEST_F(served, restic_is_killed_when_the_lease_ends_and_that_is_said_again_and_again) {
+  has_lease = false;
+  ASSERT_TRUE(eventually([this] { return ends >= 3; }));
+  EXPECT_EQ(code, errc::unavailable);
+  EXPECT_FALSE(hangs());
+}
+
+TEST_F(served, a_cancelled_run_ends_only_when_its_restic_is_dead) {
+  EXPECT_FALSE(node.hear(5, true));
+  ASSERT_TRUE(eventually([this] { return ends > 0; }));
+  EXPECT_EQ(code, errc::cancelled);
+  EXPECT_FALSE(hangs());
+}
+
+TEST_F(served, a_run_that_the_state_has_lost_is_killed_without_a_word) {
+  EXPECT_FALSE(node.hear(0, false));
+  EXPECT_TRUE(eventually([this] { return !hangs(); }));
+  node.stop();
+  EXPECT_EQ(ends, 0);
+}
+
+}  // namespace
+}  // namespace blixard::backups
