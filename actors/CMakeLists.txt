@@ -10,7 +10,7 @@ blixard_library(actors
     "audit.cpp door.cpp router.cpp router_audit.cpp router_door.cpp router_keys.cpp router_peers.cpp"
     "kept_data.cpp vm.cpp vm_operations.cpp wal.cpp"
   LINK blixard_messages blixard_proto blixard_base blixard_raft blixard_consensus blixard_storage blixard_state
-    blixard_routing blixard_cache blixard_client blixard_net blixard_network blixard_vm blixard_images blixard_repl
+    blixard_routing blixard_cache blixard_client blixard_net blixard_network blixard_vm blixard_backups blixard_images blixard_repl
     blixard_shell blixard_metrics CAF::core spdlog::spdlog
     fmt::fmt)
 target_precompile_headers(blixard_actors PRIVATE <caf/typed_event_based_actor.hpp>

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "actors/backup_runs.hpp"
 #include "actors/disk_news.hpp"
 #include "actors/frames.hpp"
 #include "actors/snapshot_worker.hpp"
@@ -223,6 +224,7 @@ void node_state::publish() {
 void node_state::tick() {
   publish();
   show_own_disk();
+  follow_runs(machine_, facts_, targets_stamp_);
   // Who does not answer any more is in no entry of the log; among thousands that takes a while.
   if (ticks_++ % ticks_per_census == 0)
     metrics_.set(state::count_nodes(*machine_.inventory(), look_around(facts_)));

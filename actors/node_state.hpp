@@ -90,7 +90,8 @@ class node_state final : public hosted<state_actor::base>,
   answers answers_;            // to those who wait for what is being applied
   std::uint64_t applied_ = 0;  // entries since the metric was told
   std::uint64_t ticks_ = 0;
-  state::hash128 rights_stamp_;  // of what doors were told
+  state::hash128 rights_stamp_;   // of what doors were told
+  state::hash128 targets_stamp_;  // of what backups were told
   published_state published_;
   std::string refusal_;  // of the last registration; empty: none
   consensus::duties duties_;

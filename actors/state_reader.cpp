@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "actors/backup_runs.hpp"
 #include "actors/explanation.hpp"
 #include "actors/former_console.hpp"
 #include "actors/frames.hpp"
@@ -185,6 +186,7 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
       rule{q::kTrial, uses::data, needs::any_operator, &state_reader::trial},
       rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
+      rule{q::kStoreErrand, uses::data, needs::store_errand, &state_reader::about_stores},
       rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
       rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
       rule{q::kJobStart, uses::data, needs::job_start, &state_reader::about_images},
@@ -607,6 +609,13 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
 void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
   post(to_.images, local_query{from, with_own_memory(frame)});
+}
+
+void state_reader::about_stores(const origin& from, const pb::Query& q,
+                                const frame_ptr& /*frame*/) {
+  auto a = answer_errand(machine_, facts_, q);
+  complete_header(a);
+  answer(from, a);
 }
 
 void state_reader::metrics_text(const origin& from, const pb::Query& q,

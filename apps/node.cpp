@@ -38,6 +38,7 @@
 #include "actors/wal.hpp"
 #include "apps/core_config.hpp"
 #include "apps/member_search.hpp"
+#include "apps/node_backups.hpp"
 #include "apps/node_disk.hpp"
 #include "apps/node_http.hpp"
 #include "apps/node_images.hpp"
@@ -190,6 +191,7 @@ class node {
   std::unique_ptr<disks::resting_copies> resting_;
   std::unique_ptr<vm::supervisor> supervisor_;
   std::unique_ptr<images::stock> images_;  // makes disks for the supervisor
+  std::unique_ptr<backups::service> backups_;
   const std::string lease_path_ = config_.data_dir + "/lease";
   std::optional<vm::lease_page> lease_;
   system_config caf_config_;
@@ -352,6 +354,8 @@ start_result<void> node::start_vms() {
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   images_ = make_stock(config_, tls_, links_, snapshot, options.on_log);
   facts_.tasks = &images_->tasks();
+  backups_ = make_backup_service(config_, links_, facts_, *images_, options.on_log);
+  facts_.backup_service = backups_.get();
   supervisor_ = std::make_unique<vm::supervisor>(std::move(options));
   return {};
 }
@@ -560,6 +564,7 @@ void node::stop() {
   };
   for (int i = 0; i < 100 && has_duties(); ++i) std::this_thread::sleep_for(10ms);
   if (http_) http_->stop();
+  backups_->stop();
   supervisor_->stop();
   resting_->stop();
   images_->stop();
@@ -627,6 +632,7 @@ int node::run() {
     print_event({{"event", "fatal"}, {"code", 11}, {"error", started.error().message}});
     _exit(static_cast<int>(exit_code::no_space));
   }
+  backups_->start(disk_.cluster.value());
   await_former_members();
   start_timers();
   start_pulses();

@@ -93,6 +93,17 @@ running_task jobs::task_for(const pb::JobStart& wanted, const pb::Who& who) {
   return uploaded ? std::move(uploaded.mapped().task) : board_.begin(task_of(wanted), who);
 }
 
+tl::expected<pb::Image, error> jobs::do_job(const pb::JobStart& wanted, job_watcher watcher) {
+  job j;
+  j.wanted = wanted;
+  j.watcher = std::move(watcher);
+  if (!wanted.has_snapshot()) j.task = board_.begin(task_of(wanted), {});
+  run(j);
+  if (j.shown.error() == 0) return j.shown.image();
+  return tl::unexpected(
+      make_error(static_cast<errc>(j.shown.error()), j.shown.message(), j.shown.hint()));
+}
+
 const jobs::job* jobs::same_job(const pb::JobStart& wanted, const pb::Who& who) const {
   const auto it = std::ranges::find_if(all_, [&](const auto& each) {
     const job& j = *each.second;

@@ -82,7 +82,9 @@ void jobs::stop() {
 // ------------------------------------------------------------------ uploads
 
 bool jobs::goes_on(const job& j) const {
-  if (clock::now() - j.asked.load() >= patience_ && !lasts(j)) j.given_up = true;
+  if (j.watcher.goes_on ? !j.watcher.goes_on()
+                        : clock::now() - j.asked.load() >= patience_ && !lasts(j))
+    j.given_up = true;
   if (!j.is_proposed && j.task.standing().stop) j.given_up = true;
   return !stopping_ && !j.given_up;
 }
@@ -259,6 +261,7 @@ void jobs::run(job& j) const {
 progress_fn jobs::progress_of(job& j, pb::Task::Step step, std::uint64_t total) const {
   return [this, &j, step, total](std::uint64_t done) {
     j.task.progress(step, done, total);
+    if (j.watcher.progress) j.watcher.progress(step, done, total);
     const std::scoped_lock lock{j.mutex};
     j.shown.set_doing(doing_of(step));
     j.shown.set_done_bytes(done);

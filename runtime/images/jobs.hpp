@@ -40,6 +40,12 @@ using progress_of_disk = std::function<progress_fn(std::uint64_t bytes)>;
 using copy_fn = std::function<tl::expected<vm::snapshot_facts, error>(
     const pb::Vm&, const std::string& target, const progress_of_disk&)>;
 
+/// Who has a job done and waits for it, in the place of a client.
+struct job_watcher {
+  std::function<bool(pb::Task::Step step, std::uint64_t done, std::uint64_t total)> progress;
+  std::function<bool()> goes_on;
+};
+
 class jobs {
  public:
   /// Who does what a job cannot do itself.
@@ -67,6 +73,9 @@ class jobs {
   [[nodiscard]] pb::Answer upload(const pb::Upload& piece, const pb::Who& who);
   /// What comes of it is added in the name of `who`.
   [[nodiscard]] pb::Answer start(const pb::JobStart& wanted, const pb::Who& who);
+  /// A job of this node itself, in the calling thread, which may be any. A snapshot is no task.
+  [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
+                                                      job_watcher watcher);
   /// Whether who asks may change what a tenant has, or "*".
   using may_change = std::function<bool(std::string_view tenant)>;
   /// A job, and the files of a backup that it has made, are for operators of its tenant. Files
@@ -89,6 +98,7 @@ class jobs {
     pb::JobStart wanted;
     pb::Who who;
     running_task task;
+    job_watcher watcher;                           // empty: a client asks for it
     mutable std::atomic<bool> is_proposed{false};  // the log decides its end; writer: its thread
     mutable std::atomic<clock::time_point> asked{clock::now()};  // writer: who answers
     mutable std::atomic<bool> given_up{false};  // for good; writer: who sees first that it is so

@@ -63,6 +63,11 @@ class stock {
     return jobs_.is_open_to(q, tenants);
   }
   [[nodiscard]] task_board& tasks() noexcept { return jobs_.board(); }
+  /// As jobs::do_job.
+  [[nodiscard]] tl::expected<pb::Image, error> do_job(const pb::JobStart& wanted,
+                                                      job_watcher watcher) {
+    return jobs_.do_job(wanted, std::move(watcher));
+  }
   /// An Upload, a JobStart, a job_show or a job_end; one thread at a time. May write one piece.
   [[nodiscard]] pb::Answer answer(const pb::Query& q);
   /// The whole answer, in that memory (piece.hpp), which bounds it.

@@ -1,0 +1,19 @@
+// Between node-state and the node's backups (runtime/backups/service.hpp), which have threads of
+// their own and cannot read the state.
+#pragma once
+
+#include "actors/links.hpp"
+#include "messages/cluster.pb.h"
+#include "runtime/state/hash.hpp"
+#include "runtime/state/machine.hpp"
+
+namespace blixard::actors {
+
+/// Tells the service of this node's run, and of the targets if `told` is not their stamp.
+void follow_runs(const state::machine& machine, const shared_facts& facts, state::hash128& told);
+
+/// The answer to a StoreErrand, without its header. It waits for nothing.
+[[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts,
+                                       const pb::Query& q);
+
+}  // namespace blixard::actors
