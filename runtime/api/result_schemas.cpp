@@ -33,6 +33,8 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Disk", "disks", "disk show|disk create|disk set|disk detach|disk verify"},
     {"Image", "images", "image show|image add|snapshot create"},
     {"SnapshotList", "images", "snapshot list"},
+    {"BackupList", "store_report", "backup list|backup delete"},
+    {"BackupRuns", "vm", "backup run"},
     {"TrashList", "trash", "trash list"},
     {"Network", "networks", "network show|network create|network set"},
     {"NetworkList", "networks", "network list"},

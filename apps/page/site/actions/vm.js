@@ -81,6 +81,8 @@ export function moreFor(vm) {
     shell('Copy a file', 'vm copy', `FILE ${vm.name}:/tmp/`),
     { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
+    form('Back up by its policy', 'backup run'),
+    form('List its backups', 'backup list'),
     shell('Back up', 'backup create', `${vm.name} ${vm.name}.qcow2`),
   ];
   return [

@@ -1,0 +1,75 @@
+#include "runtime/repl/store_errand.hpp"
+
+#include <unistd.h>
+
+#include <utility>
+
+#include "runtime/base/backup_target.hpp"
+#include "runtime/base/entropy.hpp"
+#include "runtime/base/home.hpp"
+#include "runtime/base/named_file.hpp"
+#include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t errand_pause_ms = 100;
+constexpr int errand_lost_max = 30;
+
+tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name) {
+  if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
+  const bool is_input = name == "-";
+  if (is_input && ::isatty(STDIN_FILENO) != 0)
+    return build::refuse("standard input is a terminal, which would show them",
+                         "name a file, or give them through a pipe");
+  const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());
+  return read_named_file(path, target_secrets_max_bytes).map_error([&](const error& e) {
+    return make_error(errc::invalid_argument, path + ": " + e.message);
+  });
+}
+
+}  // namespace
+
+tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string_view flag) {
+  const auto url = i.value(flag);
+  const auto file = i.value(secrets_flag.name);
+  pb::BackupTarget out;
+  if (!url && file) return build::refuse("--secrets needs " + std::string{flag});
+  if (!url) return out;
+  const auto place = check_target_url(*url);
+  if (!place) return build::at_flag(flag, place.error());
+  out.set_url(place->url);
+  if (!file) return out;
+  const auto secrets = secrets_in(i, *file);
+  const auto whole = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
+  if (!whole) return build::at_flag(secrets_flag.name, whole.error());
+  out.set_secrets(*secrets);
+  return out;
+}
+
+task::step store_errand::start(pb::StoreErrand what) {
+  what.set_id(random_bits());
+  *question_.mutable_store_errand() = std::move(what);
+  return on_timer();
+}
+
+task::step store_errand::on_timer() const {
+  return send_one(ask_node(question_, on_, timeout_ms_));
+}
+
+std::optional<task::step> store_errand::on_reply(const reply& r) {
+  auto got = result_of(r);
+  const task::step wait{.what = task::step::kind::wait, .wait_ms = errand_pause_ms};
+  if (is_passing(got) && on_ && ++lost_ <= errand_lost_max) return wait;
+  if (!got.ok() || got.answer->store_report().ended()) {
+    end_ = std::move(got);
+    return std::nullopt;
+  }
+  lost_ = 0;
+  on_ = got.node;
+  question_.mutable_store_errand()->set_again(true);
+  return wait;
+}
+
+}  // namespace blixard::repl
