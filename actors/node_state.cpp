@@ -226,8 +226,10 @@ void node_state::tick() {
   show_own_disk();
   follow_runs(machine_, facts_, targets_stamp_);
   // Who does not answer any more is in no entry of the log; among thousands that takes a while.
-  if (ticks_++ % ticks_per_census == 0)
+  if (ticks_++ % ticks_per_census == 0) {
     metrics_.set(state::count_nodes(*machine_.inventory(), look_around(facts_)));
+    metrics_.set(state::count_backups(machine_.policies().tables()));
+  }
   const auto now = moment();
   reader_.expire(now.now_ns);
   reader_.look_at_reserve();

@@ -8,6 +8,7 @@
 #include "metrics/registry.hpp"
 #include "runtime/state/condition.hpp"
 #include "runtime/state/inventory.hpp"
+#include "runtime/state/policy_view.hpp"
 
 namespace blixard::actors {
 
@@ -31,7 +32,11 @@ struct state_metrics {
         disk(r.gauge<metric::cluster_disk>()),
         vcpus_used(r.gauge<metric::cluster_vcpus_allocated>()),
         memory_used(r.gauge<metric::cluster_memory_allocated>()),
-        disk_used(r.gauge<metric::cluster_disk_allocated>()) {}
+        disk_used(r.gauge<metric::cluster_disk_allocated>()),
+        backups_by_standing(
+            each<metric::backup_vms, pb::Cover::Standing>(r, pb::Cover::Standing_ARRAYSIZE)),
+        failed_tests(r.gauge<metric::backup_failed_tests>()),
+        troubled_policies(r.gauge<metric::policies_troubled>()) {}
 
   void set(const state::inventory& in) const {
     for (std::size_t i = 0; i < vms_by_phase.size(); ++i) vms_by_phase[i].set(in.sums.vms[i]);
@@ -45,6 +50,14 @@ struct state_metrics {
     vcpus_used.set(seen.allocated.vcpus);
     memory_used.set(seen.allocated.memory_bytes);
     disk_used.set(seen.allocated.disk_bytes);
+  }
+  void set(const state::backup_census& seen) const {
+    backups_by_standing[pb::Cover::NEVER].set(seen.vms.never());
+    backups_by_standing[pb::Cover::GOOD].set(seen.vms.good());
+    backups_by_standing[pb::Cover::FAILING].set(seen.vms.failing());
+    backups_by_standing[pb::Cover::LATE].set(seen.vms.late());
+    failed_tests.set(seen.vms.failed_tests());
+    troubled_policies.set(seen.troubled_policies);
   }
 
   template <metric M, class Enum>
@@ -60,6 +73,8 @@ struct state_metrics {
   metrics::gauge keys, bytes, sessions, events;
   std::vector<metrics::gauge> nodes_by_condition, vms_by_phase;
   metrics::gauge vcpus, memory, disk, vcpus_used, memory_used, disk_used;
+  std::vector<metrics::gauge> backups_by_standing;
+  metrics::gauge failed_tests, troubled_policies;
 };
 
 }  // namespace blixard::actors

@@ -37,3 +37,8 @@ blixard_library(base
 # The Debian package holds toml++ compiled.
 target_compile_definitions(blixard_base PRIVATE TOML_HEADER_ONLY=0 TOML_SHARED_LIB=1)
 target_link_libraries(blixard_base PRIVATE tomlplusplus)
+
+# Time zones, which g++ 12 does not have. Apart, so that only those who need them load the library.
+find_package(date REQUIRED)
+blixard_library(calendar SOURCES calendar.cpp)
+target_link_libraries(blixard_calendar PRIVATE date::date-tz)

@@ -27,6 +27,8 @@ void duties::tick(const role& r, const registration::moment& at) {
     say(duty::places_copies, std::move(command), at);
   for (auto& command : upkeep_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
+  for (auto& command : policies_.due(state, at.unix_ms, at.now_ns))
+    say(duty::places_copies, std::move(command), at);
   for (auto& command : disks_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
 }

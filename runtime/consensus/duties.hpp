@@ -15,6 +15,7 @@
 #include "runtime/consensus/entry_pace.hpp"
 #include "runtime/consensus/envelopes.hpp"
 #include "runtime/consensus/place_requests.hpp"
+#include "runtime/consensus/policy_requests.hpp"
 #include "runtime/consensus/registration.hpp"
 #include "runtime/consensus/replica.hpp"
 #include "runtime/consensus/upkeep_requests.hpp"
@@ -64,6 +65,7 @@ class duties {
   copy_requests copies_;
   disk_requests disks_;
   upkeep_requests upkeep_;
+  policy_requests policies_;
   entry_pace pace_;
   std::uint64_t ticks_ = 0;
 };

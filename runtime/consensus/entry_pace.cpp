@@ -48,6 +48,10 @@ entry_subject subject_of(const pb::Command& c) {
     return about(c.copy_place().vm(), c.copy_place().disk(), c.copy_place().generation());
   if (c.has_disk_attach()) return about(c.disk_attach().tenant(), c.disk_attach().name());
   if (c.has_disk_detach()) return about(c.disk_detach().tenant(), c.disk_detach().name());
+  if (c.has_policy_due()) return about(c.policy_due().name(), c.policy_due().turn());
+  if (c.has_policy_sweep()) return about(c.policy_sweep().name(), c.policy_sweep().after());
+  if (c.has_run_begin()) return about(c.run_begin().cover(), c.run_begin().node());
+  if (c.has_run_end()) return about(c.run_end().id());
   if (c.has_verify_due()) return about(c.verify_due());
   if (c.has_trash_expire()) return about(c.trash_expire().key());
   return about();  // the node itself, or the cluster

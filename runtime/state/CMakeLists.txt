@@ -13,6 +13,8 @@ blixard_library(state
     "health.cpp vm_reports.cpp vm_set.cpp"
     "command_events.cpp event_record.cpp event_table.cpp events.cpp"
     "mobility.cpp task_list.cpp tasks.cpp"
+    "backup_view.cpp cover_table.cpp policies.cpp policy_answers.cpp policy_runs.cpp
+     policy_sweep.cpp policy_view.cpp"
     "cluster_plan.cpp forecast.cpp rehearsal.cpp start_after.cpp survey.cpp"
     "access.cpp needs.cpp rights.cpp tokens.cpp"
   LINK blixard_base blixard_messages blixard_proto blixard_words)

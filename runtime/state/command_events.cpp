@@ -112,6 +112,38 @@ command_gist of_rule_named(const machine::tables& t, const std::string& name) {
   return {.about = {"rule", is_seen ? rule->to_tenant() : std::string_view{}, name}};
 }
 
+command_gist of_policy_named(const machine::tables& t, const std::string& name,
+                             std::uint64_t variant = 0) {
+  const auto* policy = std::get<policy_table>(t.all).find(name);
+  const bool is_seen = policy != nullptr && t.of_asker.sees(policy->tenant());
+  return {.about = {"policy", is_seen ? tenant_or_none(policy->tenant()) : "", name},
+          .n = {0, variant}};
+}
+
+std::optional<command_gist> of_policy(const machine::tables& t, const cmd& c) {
+  switch (c.op_case()) {
+    case cmd::kPolicyCreate: {
+      const auto& policy = c.policy_create().policy();
+      return command_gist{
+          .about = {"policy", tenant_or_none(tenant_or_default(policy.tenant())), policy.name()}};
+    }
+    case cmd::kPolicySet:
+      return of_policy_named(t, c.policy_set().policy().name(),
+                             c.policy_set().secrets().empty() ? 0 : 1);
+    case cmd::kPolicyDelete:
+      return of_policy_named(t, c.policy_delete());
+    case cmd::kPolicyRun: {
+      const auto& run = c.policy_run();
+      if (run.vm().empty()) return of_policy_named(t, run.name());
+      return command_gist{.about = {"vm", tenant_or_default(run.tenant()), run.vm()}, .n = {0, 1}};
+    }
+    case cmd::kPolicyForget:
+      return command_gist{.about = {"cluster"}, .detail = c.policy_forget()};
+    default:
+      return std::nullopt;
+  }
+}
+
 command_gist by_its_fields(const cmd& c) {
   using field = google::protobuf::FieldDescriptor;
   const auto* op = cmd::descriptor()->FindFieldByNumber(c.op_case());
@@ -182,6 +214,7 @@ std::optional<command_gist> of_vm_or_disk(const cmd& c) {
 
 command_gist of_any(const machine::tables& t, const cmd& c) {
   if (auto gist = of_vm_or_disk(c)) return std::move(*gist);
+  if (auto gist = of_policy(t, c)) return std::move(*gist);
   switch (c.op_case()) {
     case cmd::kNodeCordon:
       return {.about = {"node", {}, {}, c.node_cordon().node()},

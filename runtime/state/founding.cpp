@@ -22,6 +22,7 @@
 #include "runtime/state/events.hpp"
 #include "runtime/state/founding.hpp"
 #include "runtime/state/hosts.hpp"
+#include "runtime/state/policies.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
@@ -203,6 +204,8 @@ void machine::begin_cluster(const founding& how) {
   note(at_work{t}, {"cluster", {}, {}, how.member.value()},
        make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
                    {how.member.value(), last.value()}));
+  end_all_runs(at_work{t});
+  follow_policies(at_work{t});
   end_all_jobs(at_work{t});
   follow_tasks(at_work{t}, false);
   record_events(t, 0);

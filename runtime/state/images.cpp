@@ -106,6 +106,9 @@ class image_commands : at_work {
   void files(const pb::ImageFiles& told, pb::Answer& answer);
   void remove(const std::string& name, pb::Answer& answer);
   void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
+  [[nodiscard]] bool is_needed(const pb::Image& image) const {
+    return !waiting_for(vms_and_nodes, image).empty() || !disk_to_begin_as(image).empty();
+  }
 
  private:
   [[nodiscard]] image_table& table() const { return std::get<image_table>(tables.all); }
@@ -477,6 +480,10 @@ void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image) {
     disk.set_id(made_disk_id(w.applied, w.time_ms, disk.name()));
     begin_as(disk, file);
   }
+}
+
+bool is_image_needed(const at_work& w, const pb::Image& image) {
+  return image_commands{w}.is_needed(image);
 }
 
 void begin_as(pb::Disk& disk, const pb::ImageFile& file) {

@@ -29,6 +29,9 @@ namespace blixard::state {
 /// has its own name again, where that is free.
 void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image);
 
+/// Whether a disk has yet to be made of it, so that it cannot be deleted.
+[[nodiscard]] bool is_image_needed(const at_work& w, const pb::Image& image);
+
 /// The disk begins as that file.
 void begin_as(pb::Disk& disk, const pb::ImageFile& file);
 

@@ -15,6 +15,7 @@
 #include "runtime/state/level.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/pieces.hpp"
+#include "runtime/state/policies.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tables.hpp"
@@ -114,6 +115,7 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     execute(e, out);
     complete(vms_and_nodes.inventory(), *out.answer);
   }
+  if (!out.changed.vms.empty() || !out.changed.nodes.empty()) follow_policies(at_work{*this});
   if (out.changed.summary) follow_tasks(at_work{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
   if (may_leave_events(*this)) record_events(*this, out.answer->error());

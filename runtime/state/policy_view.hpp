@@ -35,4 +35,11 @@ class policy_view {
   const machine::tables& t_;
 };
 
+/// For metrics. O(policies).
+struct backup_census {
+  pb::Policy::Counts vms;  // of all policies of backups
+  std::uint64_t troubled_policies = 0;
+};
+[[nodiscard]] backup_census count_backups(const machine::tables& t);
+
 }  // namespace blixard::state

@@ -66,6 +66,12 @@ std::uint64_t fingerprint(std::string_view command) {
         field == pb::Command::kTimeMsFieldNumber ||
         (field == pb::Command::kWhoFieldNumber && !planted(rights_bug::who_in_fingerprint)))
       return;
+    // Sessions are in backups: the hash must be no way to try passphrases.
+    if (field == pb::Command::kPolicyCreateFieldNumber ||
+        field == pb::Command::kPolicySetFieldNumber)
+      return for_each_field(inside(bytes), [&](int part, std::string_view value) {
+        if (part != pb::PolicySet::kSecretsFieldNumber) add(field, value);
+      });
     if (field != pb::Command::kVmCreateFieldNumber) return add(field, bytes);
     for_each_field(inside(bytes), [&](int part, std::string_view value) {
       if (part == pb::VmCreate::kSpecFieldNumber) add(field, value);  // the rest is the leader's

@@ -19,7 +19,7 @@ struct snapshot_view::parts {
   blixard::term applied_term;
   std::uint64_t next_vm_id = 0;
   hash128 digest;
-  hash128 of_authorities;  // their part of it
+  hash128 of_secrets;  // the part of authorities and targets in it
   copies_of<all_tables>::type tables;
 };
 
@@ -58,7 +58,7 @@ pb::SnapshotRecord header_of(const snapshot_view::parts& p, const snapshot_conte
   h.set_applied(p.applied.value());
   h.set_applied_term(p.applied_term.value());
   auto digest = p.digest;
-  if (context.is_backup) digest -= p.of_authorities;
+  if (context.is_backup) digest -= p.of_secrets;
   h.set_digest(to_hex(digest));
   h.set_next_vm_id(p.next_vm_id);
   h.set_round_robin(fleet_of(p).inventory.round_robin.value());
@@ -105,7 +105,9 @@ bool snapshot_view::write(const snapshot_context& context, const byte_sink& sink
   record_writer out{sink};
   out.add(header_of(*parts_, context));
   const auto add = [&]<class Copy>(const Copy& table) {
-    if (!context.is_backup || !std::is_same_v<Copy, authority_table::copy>) table.write(out);
+    constexpr bool is_secret =
+        std::is_same_v<Copy, authority_table::copy> || std::is_same_v<Copy, target_table::copy>;
+    if (!context.is_backup || !is_secret) table.write(out);
   };
   std::apply([&](const auto&... table) { (add(table), ...); }, parts_->tables);
   return out.flush();
@@ -133,7 +135,8 @@ snapshot_view machine::tables::view() const {
   p->applied_term = applied_term;
   p->next_vm_id = next_vm_id;
   p->digest = digest();
-  p->of_authorities = std::get<authority_table>(all).sum();
+  p->of_secrets = std::get<authority_table>(all).sum();
+  p->of_secrets += std::get<target_table>(all).sum();
   p->tables = std::apply([](const auto&... table) { return std::tuple{table.frozen()...}; }, all);
   if (planted(bug::sessions_lost)) {
     p->digest -= sessions.sum();

@@ -94,14 +94,6 @@ void needs_to_show(const machine::tables& t, const pb::Query& q, judge& j) {
 
 // ---------------------------------------------------------------- commands
 
-/// Why that life of the node does no work any more; no reason: it does.
-reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
-  const auto node = all.node(node_id{id});
-  if (!node || node->state() == pb::NODE_LEFT) return make_reason(reason::NODE_REMOVED, {id});
-  if (node->incarnation() != incarnation) return make_reason(reason::NODE_BEGAN_ANEW, {id});
-  return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
-}
-
 void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
   auto& progress = *row.mutable_progress();
   progress.set_step(said_of_it.step());
@@ -230,6 +222,13 @@ void end_jobs(const at_work& w, const Why& why) {
 }
 
 }  // namespace
+
+reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
+  const auto node = all.node(node_id{id});
+  if (!node || node->state() == pb::NODE_LEFT) return make_reason(reason::NODE_REMOVED, {id});
+  if (node->incarnation() != incarnation) return make_reason(reason::NODE_BEGAN_ANEW, {id});
+  return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
+}
 
 void begin_move(const at_work& w, pb::Vm& vm) {
   if (w.level() >= tasks_level) *vm.mutable_move() = begun_now(w);

@@ -34,6 +34,9 @@ void join_drain(const pb::Node& from, pb::Vm& vm);
 /// The entry that is being applied has set `draining`.
 void begin_drain(const at_work& w, pb::Node& node);
 
+/// Why that life of the node does no work any more; no reason: it does.
+[[nodiscard]] words::reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation);
+
 /// Whether what that job has made may still be kept; otherwise the answer says why not. Of no task
 /// (0) it may.
 [[nodiscard]] bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer);

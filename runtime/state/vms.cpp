@@ -20,6 +20,7 @@
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/pieces.hpp"
 #include "runtime/state/placement.hpp"
+#include "runtime/state/policies.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
@@ -429,6 +430,7 @@ void show_one(const machine::tables& t, const pb::VmRef& q, const rights& asker,
   if (!vm) return no_such_vm(out, tenant, q.name());
   *out.mutable_vm() = *vm;
   if (!asker.changes(tenant)) leave_out_secrets(*out.mutable_vm());
+  show_covers(t, asker, *out.mutable_vm());
 }
 
 void explain(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {

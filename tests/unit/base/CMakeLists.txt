@@ -4,3 +4,4 @@ target_compile_definitions(base_config_test PRIVATE BLIXARD_SOURCES="${CMAKE_SOU
 blixard_test(base_published_test SOURCES published_test.cpp replaced_test.cpp steady_page_test.cpp LINK blixard_base)
 blixard_test(base_stop_signals_test SOURCES stop_signals_test.cpp LINK blixard_base)
 blixard_test(base_system_test SOURCES process_test.cpp system_test.cpp LINK blixard_base)
+blixard_test(base_calendar_test SOURCES calendar_test.cpp LINK blixard_base blixard_calendar)

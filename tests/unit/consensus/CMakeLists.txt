@@ -1,3 +1,4 @@
 blixard_test(consensus_test SOURCES duties_test.cpp electorate_test.cpp entry_pace_test.cpp own_lease_test.cpp registration_test.cpp
   replica_test.cpp ALONE entry_pace_test.cpp own_lease_test.cpp
   LINK blixard_consensus LABELS unit)
+blixard_test(consensus_policies_test SOURCES policies_test.cpp LINK blixard_consensus LABELS unit)

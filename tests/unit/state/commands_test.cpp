@@ -52,6 +52,8 @@ constexpr std::array storing{
          hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" } } })",
     R"(network_create { name: "new" subnet: "10.88.0.0/24" })",
     R"(network_set { network { name: "default" dns: "10.1.1.1" } fields: 4 })",
+    R"(policy_create { policy { name: "new" action: STOP zone: "UTC" } })",
+    R"(policy_set { policy { name: "old" vms: "old" } fields: 5 })",
     R"(rule_create { name: "new" })"};
 
 TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there_is_room) {
@@ -63,15 +65,21 @@ TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there
   raise.mutable_cluster_level()->set_level(testing::tested_level());
   f.run(raise);
   f.create("old");
+  f.run(testing::from_text<pb::Command>(
+      "policy_create { policy { name: 'old' action: STOP zone: 'UTC' } }"));
   f.put("old", "");
   f.put("rest", "");
   testing::fill(f.sm);
   f.put("rest", std::string(limits::state_max_bytes - f.sm.size().bytes, 'r'));
 
+  const auto is_known = [](int op) {
+    return rule_of_command(static_cast<std::uint32_t>(op))->level <= testing::tested_level();
+  };
   std::map<int, pb::Command> samples;
   for (const char* text : storing) {
     pb::Command c;
     ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &c)) << text;
+    if (!is_known(c.op_case())) continue;
     EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded) << text;
     EXPECT_EQ(f.sm.size().bytes, limits::state_max_bytes) << text;
     samples[c.op_case()] = c;
@@ -83,7 +91,8 @@ TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there
   for (int i = 0; i < all.field_count(); ++i) {
     const auto& op = *all.field(i);
     EXPECT_EQ(samples.contains(op.number()),
-              rule_of_command(static_cast<std::uint32_t>(op.number()))->room == room::asked)
+              is_known(op.number()) &&
+                  rule_of_command(static_cast<std::uint32_t>(op.number()))->room == room::asked)
         << op.name();
   }
 }

@@ -98,6 +98,8 @@ struct locked : unlocked {
       done("disk_create { name: '" + t + "-data' tenant: '" + t + "' bytes: 1048576 }");
       done("quota_set { quota { tenant: '" + t + "' vms: 100 } }");
       done("rule_create { name: '" + t + "-in' to_tenant: '" + t + "' }");
+      done("policy_create { secrets: 's' policy { name: '" + t + "-nightly' tenant: '" + t +
+           "' zone: 'UTC' url: '/t' keep { days: 1 } } }");
     }
     done("image_add { node: 1 image { name: 'debian' " + a_file + " } }");
     done("image_add { node: 1 image { name: 'crm-gold' tenant: 'crm' " + crm_file + " } }");
@@ -180,6 +182,17 @@ std::vector<judged> level_2() {
       {"rule_create { name: 'x' to_tenant: 'shop' from_tenant: 'crm' }", in_shop},
       {"rule_create { name: 'x' to_tenant: 'crm' from_tenant: 'shop' }", operators_of_all},
       {"rule_delete: 'shop-in'", in_shop},
+      {"policy_create { policy { name: 'x' tenant: 'shop' action: SNAPSHOT } }", in_shop},
+      {"policy_create { policy { name: 'x' tenant: '*' action: STOP } }", operators_of_all},
+      {"policy_create { policy { name: 'x' tenant: 'shop' url: '/t' } }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 9 }", admins_in_shop},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 10 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 14 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } secrets: 's' }", admins_of_all},
+      {"policy_delete: 'shop-nightly'", admins_in_shop},
+      {"policy_run { name: 'shop-nightly' }", in_shop},
+      {"policy_run { tenant: 'shop' vm: 'shop-db' }", in_shop},
+      {"policy_forget: '/t'", admins_of_all},
       {"task_cancel: 1", in_shop},
       {"task_begin { task { kind: BACKUP tenant: 'shop' } }", in_shop},
       {"task_begin { task { kind: IMAGE tenant: 'shop' source: FROM_URL } }", operators_of_all},
@@ -312,7 +325,7 @@ TEST_F(locked, lists_have_nothing_of_other_tenants_on_any_page) {
   for (const std::string q :
        {"vm_list {}", "vm_list { limit: 1 }", "vm_list { tenant: 'crm' }", "disk_list { limit: 1 }",
         "quota_list { limit: 1 }", "rule_list { limit: 1 }", "image_list { limit: 1 }",
-        "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}",
+        "policy_list {}", "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}",
         "cluster_plan { fail: 1 }", "node_show { id: 1 }", "access_list {}", "token_list {}",
         "complete { what: VMS }", "complete { what: KEYS }"}) {
     EXPECT_THAT(asks("admin-all", q).DebugString(), HasSubstr("crm")) << q;

@@ -297,12 +297,49 @@ TEST(words, about_tasks_say_what_they_wait_for_and_how_they_have_ended) {
   for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
 }
 
+std::vector<std::pair<reason, std::string>> about_policies() {
+  const auto by = [](code what, std::initializer_list<std::uint64_t> n = {}) {
+    return make_reason(what, n, {"nightly", "db@nightly-20270101"});
+  };
+  constexpr auto no_room = static_cast<std::uint64_t>(errc::unplaceable);
+  return {
+      {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after it has missed 1 date"},
+      {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "has told 3 VMs to start; 1 could not"},
+      {by(reason::POLICY_SKIPPED, {pb::Policy::START, no_room}),
+       "not started by policy nightly: no node can take it"},
+      {by(reason::CLOCK_PUT_BACK),
+       "goes by the present date again: the leader's clock was put back by more than a day"},
+      {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
+       "backed up by policy nightly in 3 min: 1 GiB, and its store has grown by 1 MiB"},
+      {because(by(reason::BACKUP_FAILED, {4, 0}), said("so")),
+       "its backup by policy nightly has failed: so (attempt 4; the last one for this date)"},
+      {because(by(reason::SNAPSHOT_FAILED), said("so")),
+       "its snapshot by policy nightly has failed: so"},
+      {by(reason::SNAPSHOT_EXPIRED),
+       "its snapshot db@nightly-20270101 was deleted by policy nightly"},
+      {by(reason::BACKUP_LATE, {86'400'000}),
+       "its backup by policy nightly is late: the last good one is of 1970-01-02 00:00:00Z"},
+      {by(reason::SNAPSHOT_LATE),
+       "its snapshot by policy nightly is late: there is no good one yet"},
+      {by(reason::RUN_CANCELLED), "it was cancelled"},
+      {by(reason::LACKS_SECRETS),
+       "the cluster does not have the secrets of its target: `policy set nightly --secrets FILE`"},
+      {by(reason::POLICY_PAUSED), "policy nightly is paused"},
+      {by(reason::DISK_UNREACHED), "no node with a good copy of its disk is up"},
+      {by(reason::RUN_IN_LINE), "its turn is still to come"}};
+}
+
+TEST(words, about_policies_say_what_was_done_and_what_comes_next) {
+  for (const auto& [why, text] : about_policies()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
                       reason::STAYS_FAILED, reason::STARTS_AGAIN, reason::MORE_VCPUS,
                       reason::MORE_MEMORY,  reason::ADD_NODE,     reason::PIN_TO_KNOWN,
                       reason::FIX,          reason::DO_WITHOUT};
+  for (const auto& [why, text] : about_policies()) known.insert(why.code());
   for (const auto& [why, text] : of_kept_data()) known.insert(why.code());
   for (const auto& [why, text] : released()) known.insert(why.code());
   for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
