@@ -88,4 +88,26 @@ pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
   return out;
 }
 
+pb::Why why_of(const move_failure& f) {
+  pb::Why out;
+  out.set_said(f.said);
+  switch (f.why) {
+    case move_failure::cause::said:
+      out.set_code(pb::Why::SAID);
+      break;
+    case move_failure::cause::stalled:
+      out.set_code(pb::Why::MOVE_STALLED);
+      out.add_n(move_patience_ms);
+      break;
+    case move_failure::cause::differs:
+      out.set_code(pb::Why::MEMORY_DIFFERS);
+      break;
+    case move_failure::cause::copy_out:
+      out.set_code(pb::Why::TARGET_COPY_OUT);
+      out.add_n(f.to.value());
+      break;
+  }
+  return out;
+}
+
 }  // namespace blixard::copies

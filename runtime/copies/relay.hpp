@@ -159,7 +159,7 @@ class relay {
   void ended(bool clean, std::uint64_t now_ms);
   /// The guest is to get other disks, and another relay with them: it stands still as soon as it
   /// can, and the disks are closed as after an end in order. Then is_finished(); the guest goes on
-  /// when the next relay lets it begin.
+  /// when the next relay lets it begin. From then on this one stamps nothing, and has no wish.
   void rest(std::uint64_t now_ms);
   /// The guest's memory goes to another host: no standstill begins meanwhile, so no copy catches up
   /// and no comparison ends. rest() holds all the same.

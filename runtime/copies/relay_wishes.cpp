@@ -42,6 +42,8 @@ void relay::settle(clock_ms now_ms) {
 std::optional<wish> relay::next_wish(clock_ms now_ms) {
   const auto* const own = decided_of(settings_.self);
   if (own == nullptr || own->state != copy_state::in_sync) return {};
+  // Closed disks may be another relay's by now: a stamp from here would contradict its own.
+  if (resting_ && is_finished()) return {};
   if (!begun_) return wish_before_start(*own, now_ms);
   wish w{.generation = decision_.generation};
   const auto about = [&](const peer& p, change what) {

@@ -65,6 +65,14 @@ TEST(copies_verify, only_what_differs_while_the_guest_stands_still_is_a_differen
   EXPECT_EQ(r.mode_of(there), mode::in_step);
 }
 
+TEST(copies_verify, stops_no_guest_whose_memory_moves) {
+  auto r = asked_to_verify();
+  r->spare_guest(true, r.now());
+  EXPECT_EQ(verify_with(r, rotten), 0);
+  r->spare_guest(false, r.now());
+  EXPECT_EQ(verify_with(r, rotten), 1);
+}
+
 TEST(copies_verify, a_standstill_waits_for_what_a_late_copy_lacks_but_not_for_long) {
   auto r = asked_to_verify({}, 5'000);
   while (r.look(kind::stand_still).empty()) {
