@@ -150,8 +150,10 @@ class event_listing final : public pieces {
     const auto fits = [](const std::string& wanted, const std::string& is) {
       return wanted.empty() || wanted == is;
     };
+    const auto code = e.why().code();
     const bool has_left_it =
-        e.why().code() == reason::MOVED && words::number_of(e.why(), 0) == q_.node();
+        (code == reason::MOVED || code == reason::MOVED_LIVE || code == reason::MOVED_WITHOUT) &&
+        words::number_of(e.why(), 0) == q_.node();
     if (!fits(q_.noun(), e.noun()) || !fits(q_.tenant(), e.tenant()) ||
         !fits(q_.name(), e.name()) || (q_.node() != 0 && e.node() != q_.node() && !has_left_it))
       return false;

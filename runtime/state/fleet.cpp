@@ -11,6 +11,7 @@
 #include "runtime/base/planted.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/hand_over.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/verify.hpp"
@@ -44,6 +45,12 @@ std::vector<node_id> copies_beside_seat(const pb::Vm& vm) {
   for (const auto& copy : vm.disks(0).copies())
     if (node_id{copy.node()} != seat) out.emplace_back(copy.node());
   return out;
+}
+
+/// The node that keeps room for it because it moves there (from level 2 on); the space of its disk
+/// is that of a copy.
+node_id awaited_on(const pb::Vm& vm) noexcept {
+  return node_id{vm.has_move() && vm.move_to() != vm.node() ? vm.move_to() : 0};
 }
 
 /// What it takes: where its spec was changed since its start, the larger of both.
@@ -173,7 +180,7 @@ void fleet::put_vm(pb::Vm vm) {
   const vm_item* known = vms_.find(id);
   const vm_ptr old = known == nullptr ? nullptr : known->vm;
   number_stay(old.get(), vm);
-  if (vm.move_to() == 0) vm.clear_move();
+  follow_move(old.get(), vm);
   auto now = std::make_shared<const pb::Vm>(std::move(vm));
   if (known != nullptr) {
     sum_ -= known->hash;
@@ -197,8 +204,9 @@ void fleet::put_vm(pb::Vm vm) {
     charge_tenant(now->spec().tenant(), 1, needs_of(*now), sign::plus);
   }
 
-  const bool same_place =
-      old && seat_of(*old) == seat_of(*now) && copies_beside_seat(*old) == copies_beside_seat(*now);
+  const bool same_place = old && seat_of(*old) == seat_of(*now) &&
+                          awaited_on(*old) == awaited_on(*now) &&
+                          copies_beside_seat(*old) == copies_beside_seat(*now);
   if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
     return;
   if (!same_place || !same_needs) {
@@ -258,6 +266,7 @@ void fleet::remove_vm(vm_id id) {
 /// Its nodes, before it comes or goes.
 void fleet::remember(const pb::Vm& vm) {
   if (const auto seat = seat_of(vm)) inventory_.remember(seat, index_, group_of(vm));
+  if (const auto target = awaited_on(vm)) inventory_.remember(target, index_, group_of(vm));
   for (const auto node : copies_beside_seat(vm)) inventory_.remember(node, index_);
 }
 
@@ -266,6 +275,11 @@ void fleet::charge(const pb::Vm& vm, sign s) {
   step(inventory_.sums.vms[phase_of(vm)], by);
   for (const auto node : copies_beside_seat(vm))
     charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
+  if (const auto target = awaited_on(vm)) {
+    const auto needs = needs_here(vm);
+    charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
+    charge_group(vm, target, s);
+  }
   const auto seat = seat_of(vm);
   if (!seat) return;
   charge_node(seat, needs_here(vm), s, &vm);
@@ -403,6 +417,7 @@ bool fleet::restore_vm(pb::Vm vm) {
   if (vm.id() == 0 || vms_.find(vm_id{vm.id()}) != nullptr || !pb::Phase_IsValid(vm.phase()))
     return false;
   if (const auto seat = seat_of(vm); seat && inventory_.find(seat) == nullptr) return false;
+  if (const auto to = awaited_on(vm); to && inventory_.find(to) == nullptr) return false;
   for (const auto node : copies_beside_seat(vm))
     if (inventory_.find(node) == nullptr) return false;
   if (names_.find(vm_name{spec.tenant(), spec.name()}) != nullptr) return false;

@@ -55,7 +55,7 @@ void shorten(reason& why) {
 /// Where a new chapter begins. So does one with what an earlier level has left.
 bool is_turn(const pb::VmEvent& event) noexcept {
   const auto code = event.why().code();
-  return code == reason::NOTHING || code == reason::PLACED ||
+  return code == reason::NOTHING || code == reason::PLACED || code == reason::TOLD_TO_MOVE_LIVE ||
          (code >= reason::CREATED && code <= reason::TOLD_TO_MOVE);
 }
 

@@ -272,6 +272,7 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   const auto names = [&](const auto& part) { vm_is_seen(part.tenant(), part.name(), j); };
   if (q.has_vm_show()) return names(q.vm_show());
   if (q.has_vm_explain()) return names(q.vm_explain());
+  if (q.has_move_plan()) return names(q.move_plan());
   if (q.has_vm_logs()) return names(q.vm_logs());
   if (q.has_vm_left_logs()) return names(q.vm_left_logs());
   if (q.has_vm_figures()) return names(q.vm_figures());

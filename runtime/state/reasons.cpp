@@ -52,6 +52,12 @@ reason reported(const pb::VmReport::One& one, std::uint32_t level) {
   return has_code ? one.why() : said(bounded(one.reason(), limits::reason_max_bytes));
 }
 
+reason as_reported(const reason& why) {
+  const bool is_usual =
+      why.ByteSizeLong() <= limits::reason_max_bytes + code_max_bytes && !is_nested_too_deep(why);
+  return is_usual ? why : make_reason(why.code());
+}
+
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level) {
   if (level < codes_level)
     to.add_reasons(words::say(why, level));

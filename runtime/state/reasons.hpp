@@ -28,6 +28,8 @@ void clear_why(pb::Vm& vm);
 /// What a node reports of its VM: its sentence where the code is longer, or deeper, than any that
 /// nodes make.
 [[nodiscard]] reason reported(const pb::VmReport::One& one, std::uint32_t level);
+/// The same of a reason that comes without a sentence: its code alone.
+[[nodiscard]] reason as_reported(const reason& why);
 
 void add_reason(pb::NodeReason& to, const reason& why, std::uint32_t level);
 /// As the state of that level has it, and answers that are remembered.

@@ -208,7 +208,12 @@ class task_listing final : public pieces {
     wait_for_node(vm.node(), task);
     wait_for_node(vm.move_to(), task);
     const auto* copy = copy_on(vm, node_id{vm.move_to()});
-    if (copy == nullptr || is_good(*copy)) {
+    if (moves_live(vm)) {
+      const auto& sent = vm.moving().progress();
+      const auto all = sent.total_bytes();
+      if (all != 0) task.set_percent(percent_of(all - std::min(all, sent.left_bytes()), all));
+      *task.add_waits() = make_reason(reason::SENDS_MEMORY, {vm.move_to()});
+    } else if (copy == nullptr || is_good(*copy)) {
       *task.add_waits() = make_reason(reason::IS_ENDING, {vm.node()});
     } else {
       task.set_percent(percent_of(copy->percent(), 100));

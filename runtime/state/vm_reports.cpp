@@ -8,6 +8,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
@@ -75,6 +76,7 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.accelerator() == b.accelerator() && a.taken_index() == b.taken_index() &&
          a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
          a.health() == b.health() && is_same(a.health_why(), b.health_why()) &&
+         a.live() == b.live() && is_same(a.not_live(), b.not_live()) &&
          a.has_next() == b.has_next() && a.booted() == b.booted() &&
          a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
 }
@@ -106,6 +108,7 @@ class report_taker : at_work {
   [[nodiscard]] pb::Vm given_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm finished(const pb::Vm& vm, const pb::VmReport::One& one) const;
   [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  void free_target(const pb::Vm& vm);
   [[nodiscard]] pb::Vm moved(const pb::Vm& vm) const;
 };
 
@@ -178,6 +181,12 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   note_runs_as(out, one, is_down);
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
+  if (level() >= live_moves_level) {
+    if (one.has_started_as()) *out.mutable_started_as() = one.started_as();
+    out.set_live(one.live());
+    out.clear_not_live();
+    if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
+  }
   if (level() != 0) {
     // Told to stop what has stopped, a node has nothing to add.
     const bool rests = vm.phase() == pb::PHASE_STOPPED && phase == pb::PHASE_STOPPED;
@@ -198,6 +207,14 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   if (level() != 0 && is_new_rest) refit(*this, out);
   if (is_new_rest && out.outgrown()) leave_outgrown_node(*this, out);
   return out;
+}
+
+/// The room that was kept for it there is room that it has.
+void report_taker::free_target(const pb::Vm& vm) {
+  if (!vm.has_move()) return;
+  pb::Vm unawaited = vm;
+  unawaited.clear_move();
+  vms_and_nodes.put_vm(std::move(unawaited));
 }
 
 /// It has ended where it was told to leave: it goes on where it was told to go.
@@ -241,7 +258,7 @@ pb::Vm report_taker::moved(const pb::Vm& vm) const {
 std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   const vm_id id{one.vm()};
   const std::string label = "vm " + to_string(id) + ": ";
-  const auto vm = vms_and_nodes.vm(id);
+  auto vm = vms_and_nodes.vm(id);
   if (!vm) return label + "not known";
   if (node_id{vm->node()} != from) return label + "not assigned to node " + to_string(from);
   if (vm->generation() != one.generation())
@@ -249,10 +266,15 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
            std::to_string(vm->generation());
   if (!is_observable(one.phase()) || !pb::Backend_IsValid(one.backend()))
     return label + "no phase or backend that a node can report";
+  if (vm->has_arrival()) {
+    hear_of_arrival(*this, *vm, one);
+    vm = vms_and_nodes.vm(id);
+  }
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
   if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
+    free_target(*vm);
     vms_and_nodes.put_vm(moved(*vm));
   } else if (level() != 0 && one.finished() && is_wanted(*vm)) {
     vms_and_nodes.put_vm(finished(*vm, one));
@@ -261,6 +283,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
   } else if (pb::Vm now = observed(*vm, one); !same_observation(now, *vm)) {
     vms_and_nodes.put_vm(std::move(now));
   }
+  if (vm = one.has_move() ? vms_and_nodes.vm(id) : nullptr; vm) hear_of_try(*this, *vm, one.move());
   return {};
 }
 

@@ -330,6 +330,7 @@ void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
     move.set_tenant(vm->spec().tenant());
     move.set_name(vm->spec().name());
     move.set_anywhere(true);
+    move.set_cold(true);
     return move_vm(*this, move, answer);
   }
   pb::Vm next = told(*vm, reason::TOLD_TO_RESTART);

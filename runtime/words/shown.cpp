@@ -26,6 +26,10 @@ void put_words(pb::Vm& vm, const namer& names) {
   if (vm.has_why()) vm.set_reason(say(vm.why(), limits::level, names));
   if (vm.has_health_why()) vm.set_health_reason(say(vm.health_why(), limits::level, names));
   if (!vm.fixes().empty()) vm.set_fix(say_fixes(vm.fixes(), limits::level, names));
+  if (vm.moving().has_why())
+    vm.mutable_moving()->set_reason(say(vm.moving().why(), limits::level, names));
+  if (vm.moved().has_why())
+    vm.mutable_moved()->set_reason(say(vm.moved().why(), limits::level, names));
   put_words(*vm.mutable_rejected(), names);
   for (auto& event : *vm.mutable_events()) put_words(event, names);
 }
@@ -42,7 +46,8 @@ void put_words(pb::Answer& answer, const namer& names) {
 }
 
 bool has_reasons(const pb::Vm& vm) noexcept {
-  return vm.has_why() || vm.has_health_why() || !vm.fixes().empty() || !vm.rejected().empty();
+  return vm.has_why() || vm.has_health_why() || !vm.fixes().empty() || !vm.rejected().empty() ||
+         vm.moving().has_why() || vm.moved().has_why();
 }
 
 }  // namespace blixard::words

@@ -254,6 +254,8 @@ std::optional<pb::Summary> recount(const machine& sm, node_id node) {
     if (!vm->disks().empty())
       for (const auto& copy : vm->disks(0).copies())
         if (node_id{copy.node()} != seat && counts(node_id{copy.node()})) used += {0, 0, disks};
+    if (vm->has_move() && counts(node_id{vm->move_to()}))
+      used += {vm->spec().vcpus(), vm->spec().memory_bytes(), 0};
     if (node && seat != node) continue;
     ++phases[static_cast<std::size_t>(vm->phase())];
     if (counts(seat)) used += {vm->spec().vcpus(), vm->spec().memory_bytes(), disks};

@@ -101,14 +101,19 @@ void expect_inventory_adds_up(const machine& sm, const std::string& where) {
     if (!seat) continue;
     // Until its next start it has what it was started with, too.
     const auto& has = vm->runs_as();
-    allocated[seat] += {std::max(s.vcpus(), has.vcpus()),
-                        std::max(s.memory_bytes(), has.memory_bytes()), disk_bytes_of(s)};
     const auto& group = s.placement().anti_affinity_group();
-    if (!group.empty()) ++groups[{group_name(s.tenant(), group), seat}];
     std::set<std::uint32_t> ports;
     for (const auto* all : {&s.ports(), &has.ports()})
       for (const auto& p : *all) ports.insert(p.host());
-    for (const auto port : ports) ++groups[{port_name(port), seat}];
+    allocated[seat].disk_bytes += disk_bytes_of(s);
+    // The node that it moves to keeps room for it.
+    for (const auto node : {seat, node_id{vm->has_move() ? vm->move_to() : 0}}) {
+      if (!node) continue;
+      allocated[node] +=
+          {std::max(s.vcpus(), has.vcpus()), std::max(s.memory_bytes(), has.memory_bytes()), 0};
+      if (!group.empty()) ++groups[{group_name(s.tenant(), group), node}];
+      for (const auto port : ports) ++groups[{port_name(port), node}];
+    }
   }
   pb::Query loose;
   loose.mutable_disk_list();

@@ -344,6 +344,7 @@ TEST_F(locked, what_is_hidden_is_answered_as_what_is_not_there) {
   const std::vector<std::string> questions{
       "vm_show { tenant: 'crm' name: 'crm-db' }",
       "vm_explain { tenant: 'crm' name: 'crm-db' }",
+      "move_plan { tenant: 'crm' name: 'crm-db' anywhere: true }",
       "vm_reach { tenant: 'shop' name: 'shop-db' to_tenant: 'crm' to: 'crm-db' }",
       "disk_show { tenant: 'crm' name: 'crm-data' }",
       "quota_show: 'crm'",

@@ -293,6 +293,31 @@ std::vector<std::pair<reason, std::string>> about_tasks() {
       {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
 }
 
+std::vector<row> about_moves() {
+  const auto so = [](reason why) { return because(std::move(why), said("so")); };
+  return {{make(reason::COLD_AS_ASKED), "--cold was given"},
+          {so(make(reason::COLD_AFTER_FAILURES, {3})), "moving it live has failed in 3 tries: so"},
+          {make(reason::MOVE_STALLED, {60'000}), "nothing happened for 60 s"},
+          {make(reason::MEMORY_DIFFERS), "its memory differed on the two nodes"},
+          {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
+          {make(reason::TARGET_COPY_OUT, {2}), "the copy of its disk on node 2 went out of sync"},
+          {make(reason::MOVED_LIVE, {1, 2, 42, 1}),
+           "moved live from node 1 to node 2; the guest stood still for 42 ms, and its memory was "
+           "equal on both"},
+          {make(reason::MOVED_WITHOUT, {1, 2}),
+           "moved from node 1 to node 2, but its memory was lost there: it starts anew"},
+          {so(make(reason::TRY_FAILED, {2})), "a try to move it live to node 2 has failed: so"},
+          {so(make(reason::MOVE_FAILED, {2, 1, 3})),
+           "stays on node 3 after 1 try to move it live to node 2: so"},
+          {so(make(reason::MOVES_COLD, {2})), "moves cold to node 2: so"},
+          {make(reason::TOLD_TO_MOVE_LIVE, {2}), "told to move live to node 2"},
+          {make(reason::SENDS_MEMORY, {2}), "its memory goes to node 2"}};
+}
+
+TEST(words, about_moves_say_how_they_go_and_how_they_have_ended) {
+  for (const auto& [why, text] : about_moves()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, about_tasks_say_what_they_wait_for_and_how_they_have_ended) {
   for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
 }
@@ -346,6 +371,7 @@ TEST(words, there_are_some_for_every_code) {
     known.insert(of_events);  // events_test.cpp
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
+  for (const auto& [why, text] : about_moves()) known.insert(why.code());
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   const auto* codes = reason::Code_descriptor();
