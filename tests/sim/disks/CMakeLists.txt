@@ -3,8 +3,8 @@ file(GLOB disks_sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *
 list(REMOVE_ITEM disks_sources main.cpp)
 if(BLIXARD_TOGETHER)
   blixard_together(disks_sources
-    "cluster.cpp guard.cpp guest.cpp host.cpp"
-    "memory.cpp options.cpp trouble.cpp verify.cpp wire.cpp world.cpp")
+    "cluster.cpp guard.cpp guard_moves.cpp guest.cpp host.cpp"
+    "memory.cpp moves.cpp options.cpp trouble.cpp verify.cpp wire.cpp world.cpp")
 endif()
 add_library(blixard_disks_sim STATIC ${disks_sources})
 target_link_libraries(blixard_disks_sim PUBLIC blixard_copies blixard_state blixard_proto)
@@ -24,19 +24,24 @@ target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
 add_test(NAME disks_sim_smoke COMMAND blixard-disks-sim --seeds ${disks_seeds} --quiet)
 math(EXPR verify_seeds "${disks_seeds} / 4")
 add_test(NAME disks_sim_verify COMMAND blixard-disks-sim --verify --seeds ${verify_seeds} --quiet)
-set_tests_properties(disks_sim_smoke disks_sim_verify PROPERTIES LABELS "sim" TIMEOUT 600)
+add_test(NAME disks_sim_moves COMMAND blixard-disks-sim --moves --seeds ${verify_seeds} --quiet)
+set_tests_properties(disks_sim_smoke disks_sim_verify disks_sim_moves PROPERTIES LABELS "sim" TIMEOUT 600)
 
 # Planted bugs: as tests/sim has them, with the sources of what is decided compiled once more.
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
   get_target_property(copies_sources blixard_copies SOURCES)
   list(TRANSFORM copies_sources PREPEND ${CMAKE_SOURCE_DIR}/runtime/copies/ REGEX "^[^/]")
   add_executable(blixard-disks-sim-mutants main.cpp ${disks_heap} ${disks_sources}
-    ${copies_sources} ${CMAKE_SOURCE_DIR}/runtime/state/copies.cpp)
+    ${copies_sources} ${CMAKE_SOURCE_DIR}/runtime/state/copies.cpp
+    ${CMAKE_SOURCE_DIR}/runtime/state/hand_over.cpp)
   target_link_libraries(blixard-disks-sim-mutants PRIVATE blixard_messages blixard_proto)
   target_compile_definitions(blixard-disks-sim-mutants PRIVATE BLIXARD_PLANTED_BUGS)
 
   # Each must be found in 4,000 seeds (README.md has how many it took).
-  foreach(name
+  set(of_moves handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
+    handed_over_late source_goes_on_early source_of_another_stay source_keeps_locks goes_on_unopened
+    any_memory_goes_on started_while_moving)
+  foreach(name ${of_moves}
       copy_is_original begins_undecided any_opener old_file_starts started_early open_keeps_copies
       old_writer_starts lost_is_out wished_is_decided in_sync_wish_is_void unsynced_forgotten
       unanswered_forgotten word_believed compare_skipped no_standstill remembered_too_late
@@ -48,6 +53,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     set(more)
     if(name MATCHES ^verif)
       set(more --verify)
+    endif()
+    if(name IN_LIST of_moves)
+      set(more --moves)
     endif()
     if(name STREQUAL place_keeps_generation)  # few copies are taken away and come back where all else happens, too
       set(more --faults 60 --without refitted --without cluster_lost --without put_back --without moved)

@@ -6,6 +6,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/copies/entries.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/hand_over.hpp"
 #include "tests/sim/disks/host.hpp"
 
 namespace blixard::sim::disks {
@@ -17,6 +18,7 @@ constexpr us replaced_after = 15 * second;
 
 void leaves_host(view& v) {
   v.vm.set_node(0);
+  v.vm.clear_move_to();
   v.vm.set_generation(v.vm.generation() + 1);
   v.leaving = false;
 }
@@ -33,8 +35,22 @@ void cluster::begin(std::uint32_t copies) {
   first->vm.mutable_spec()->set_copies(copies);
   auto& disk = *first->vm.add_disks();
   for (std::uint32_t n = 1; n <= copies; ++n) disk.add_copies()->set_node(n);
+  if (!world_.has_disk) first->vm.clear_disks();
+  first->vm.set_phase(pb::PHASE_RUNNING);
   views_.push_back(std::move(first));
   look_after();
+}
+
+void cluster::follow(view& next) const {
+  const auto& old = latest().vm;
+  auto& vm = next.vm;
+  if (vm.node() == 0)
+    vm.clear_placed_index();
+  else if (vm.node() != old.node() && vm.placed_index() == old.placed_index())
+    vm.set_placed_index(views_.size());
+  state::follow_move(&old, vm);
+  vm.set_phase(pb::PHASE_RUNNING);
+  if (is_leaving(vm) && !is_leaving(old)) vm.set_generation(vm.generation() + 1);
 }
 
 // --- agreement
@@ -77,10 +93,26 @@ void cluster::propose(host& from, const copies::wish& wish) {
   propose(
       from, [this, entry = change_of(wish, {}, from.id)](view& v) { return carry_out(v, entry); },
       // What a copy is taken for that is another one by then.
-      wish.what == copies::change::in_sync ? 8 : 40);
+      wish.what == copies::change::in_sync     ? 8
+      : wish.what == copies::change::hand_over ? 3
+                                               : 40);
+}
+
+bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
+  const auto may = state::may_hand_over(v.vm, change);
+  world_.note("  cluster: host %d hands the VM over to %d at %d: %s", int(change.node()),
+              int(change.copy()), int(change.vm_generation()),
+              may ? "done" : may.error().message.c_str());
+  if (!may) return false;
+  state::hand_over(v.vm, change);
+  for (const auto node : {change.node(), change.copy()}) world_.tempt(world_.at(node_id{node}), 6);
+  // The target must do without the source's knowing of it.
+  if (world_.is_healed) world_.at(node_id{change.node()}).lags_until = world_.now() + 3 * second;
+  return true;
 }
 
 bool cluster::carry_out(view& v, const pb::CopiesChange& change) {
+  if (change.what() == pb::CopiesChange::HAND_OVER) return hand_over(v, change);
   const auto name = pb::CopiesChange::What_Name(change.what());
   const auto done = state::change_copies(v.vm, change, 1);
   if (change.what() != pb::CopiesChange::PROGRESS)
@@ -90,6 +122,7 @@ bool cluster::carry_out(view& v, const pb::CopiesChange& change) {
   if (!done) return false;
   ++world_.counts.decisions;
   if (change.what() == pb::CopiesChange::CLOSE) world_.told.closed();
+  if (change.what() == pb::CopiesChange::OUT) ++world_.counts.outs;
   if (change.what() == pb::CopiesChange::IN_SYNC) ++world_.counts.caught_up;
   if (change.what() == pb::CopiesChange::OUT && change.copy() == change.node()) leaves_host(v);
   return true;
@@ -108,6 +141,7 @@ bool cluster::begin_anew() {
   leaves_host(*next);
   next->left_on = 0;
   next->vm.clear_verifying();
+  follow(*next);
   views_.push_back(std::move(next));
   std::ranges::fill(lease_ends_, 0);
   return true;
@@ -121,7 +155,18 @@ void cluster::look_after() {
   renew_leases();
   declare_down();
   start_somewhere();
-  place_copies();
+  cancel_hopeless_move();
+  if (world_.has_disk) place_copies();
+}
+
+void cluster::cancel_hopeless_move() {
+  const auto to = latest().vm.move_to();
+  if (to == 0 || lease_ends_[to - 1] > world_.now()) return;
+  world_.note("  cluster: host %d is down, the VM stays", int(to));
+  (void)commit([](view& v) {
+    v.vm.clear_move_to();
+    return true;
+  });
 }
 
 void cluster::renew_leases() {
@@ -143,7 +188,7 @@ void cluster::declare_down() {
   (void)commit([](view& v) {
     if (!v.leaving) {
       v.left_on = v.vm.node();
-      v.left_as = v.vm.generation();
+      v.left_as = v.vm.placed_index();
     }
     leaves_host(v);
     return true;
@@ -154,12 +199,15 @@ void cluster::declare_down() {
 void cluster::start_somewhere() {
   if (latest().vm.node() != 0 || is_stopped_) return;
   std::vector<std::uint64_t> able;
-  for (const auto& c : latest().vm.disks(0).copies()) {
-    const bool is_good =
-        c.state() == pb::Disk::COPY_IN_SYNC || world_.o.surroundings == mutant::started_anywhere;
-    if (is_good && is_in_touch(world_.at(node_id{c.node()})) &&
-        lease_ends_[c.node() - 1] > world_.now())
-      able.push_back(c.node());
+  const auto offer = [&](std::uint64_t node) {
+    if (is_in_touch(world_.at(node_id{node})) && lease_ends_[node - 1] > world_.now())
+      able.push_back(node);
+  };
+  if (world_.has_disk) {
+    for (const auto& c : latest().vm.disks(0).copies())
+      if (is_good(c) || world_.o.surroundings == mutant::started_anywhere) offer(c.node());
+  } else {
+    for (const auto& h : world_.hosts) offer(h->id.value());
   }
   if (able.empty()) return;
   const auto node = able[world_.chance.below(able.size())];
@@ -172,11 +220,10 @@ void cluster::start_somewhere() {
   });
 }
 
-bool cluster::give_back(const host& h, std::uint64_t generation) {
+bool cluster::give_back(const host& h, std::uint64_t stay) {
   const auto& now = latest();
-  const auto* copy = copy_on(now.vm, h.id);
-  const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == generation &&
-                            copy != nullptr && copy->state() == pb::Disk::COPY_IN_SYNC;
+  const bool is_as_it_was = now.left_on == h.id.value() && now.left_as == stay &&
+                            (!world_.has_disk || is_good_on(now.vm, h.id));
   if (now.vm.node() != 0 || is_stopped_ || !h.is_still() ||
       (!is_as_it_was && world_.o.surroundings != mutant::back_after_use))
     return false;
@@ -184,7 +231,8 @@ bool cluster::give_back(const host& h, std::uint64_t generation) {
   lease_ends_[h.id.value() - 1] = world_.now() + lease + lease_margin;
   return commit([&](view& v) {
     v.vm.set_node(h.id.value());
-    v.vm.set_generation(generation);
+    v.vm.set_generation(v.vm.generation() + 1);
+    v.vm.set_placed_index(stay);
     v.left_on = 0;
     return true;
   });
@@ -200,12 +248,14 @@ void cluster::place_copies() {
     return world_.now() - away_since_[c.node() - 1] > replaced_after;
   };
   const auto gone = std::ranges::count_if(all, is_gone);
-  const auto surplus = all.size() - int(copies_);
+  const auto surplus = all.size() - int(copies_) - (vm.move_to() != 0 ? 1 : 0);
   pb::CopyPlace place;
   place.set_generation(vm.copies_generation());
   for (const auto& c : all)
-    if (c.node() != vm.node() && surplus > 0 && (gone == 0 || is_gone(c))) place.set_drop(c.node());
-  if (place.drop() == 0 && surplus < gone)
+    if (c.node() != vm.node() && c.node() != vm.move_to() && surplus > 0 &&
+        (gone == 0 || is_gone(c)))
+      place.set_drop(c.node());
+  if (place.drop() == 0 && all.size() - int(copies_) < gone)
     for (const auto& h : world_.hosts)
       if (copy_on(vm, h->id) == nullptr && is_in_touch(*h)) place.set_add(h->id.value());
   if (place.drop() == 0 && place.add() == 0) return;

@@ -22,7 +22,7 @@ using us = std::uint64_t;
 struct view {
   pb::Vm vm;
   bool leaving = false;  // the VM is to end where it is, in order
-  /// The host that was declared down with it, and the generation that it had there; until the VM
+  /// The host that was declared down with it, and the stay that it had there; until the VM
   /// starts again.
   std::uint64_t left_on = 0;
   std::uint64_t left_as = 0;
@@ -43,6 +43,7 @@ class cluster {
   bool commit(const Change& change) {
     auto next = std::make_shared<view>(latest());
     if (!change(*next)) return false;
+    follow(*next);
     views_.push_back(std::move(next));
     return true;
   }
@@ -54,9 +55,9 @@ class cluster {
   /// Null: nobody reaches a majority.
   [[nodiscard]] host* leader();
   [[nodiscard]] bool is_in_touch(const host& h);
-  /// The entry with which a host registers again, which has the VM of that generation frozen.
+  /// The entry with which a host registers again, which has the VM of that stay frozen.
   /// False: it does not get it back.
-  [[nodiscard]] bool give_back(const host& h, std::uint64_t generation);
+  [[nodiscard]] bool give_back(const host& h, std::uint64_t stay);
   /// Nobody is left who has the newest state: an older one is the beginning of another cluster.
   /// False: by no older one any host has a copy that is good now.
   [[nodiscard]] bool begin_anew();
@@ -64,11 +65,15 @@ class cluster {
   void stop(bool is_stopped) noexcept { is_stopped_ = is_stopped; }
 
  private:
+  /// As fleet::put_vm does with each change.
+  void follow(view& next) const;
   void look_after();
   void renew_leases();
   void declare_down();
   void start_somewhere();
   void place_copies();
+  void cancel_hopeless_move();
+  bool hand_over(view& v, const pb::CopiesChange& change);
   bool carry_out(view& v, const pb::CopiesChange& change);
 
   world& world_;

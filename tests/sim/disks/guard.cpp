@@ -30,13 +30,34 @@ bool cannot_read(const host& h, copies::stretch ranges) {
 
 }  // namespace
 
-guard::guard(world& w, host& on, std::uint64_t assignment)
+guard::guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits)
     : world_(w),
       host_(on),
       number_(++w.last_process),
       assignment_(assignment),
-      guest_(w, on, *this) {
+      guest_(w, on, *this),
+      source_(on.id, w.o.seed % 2 == 0),
+      awaits_(awaits) {
   begin_relay();
+  if (awaits == 0) return;
+  target_.emplace(on.id, awaits, w.has_disk);
+  has_locks_ = false;
+  closing_ = w.has_disk;
+  if (closing_) core_->rest(now_ms());
+}
+
+std::optional<copies::wish> guard::wanted() const {
+  if (refit_) return refit_;
+  return core_->wanted() ? core_->wanted() : source_.wanted();
+}
+
+bool guard::is_finished() const {
+  return !refitting_ && (!closing_ || is_dead_) && core_->is_finished();
+}
+
+/// Who stands still for a move does not hear it.
+void guard::end_in_order() {
+  if (!is_leaving() && !is_arriving() && !closing_) guest_.end_in_order();
 }
 
 void guard::begin_relay() {
@@ -56,7 +77,7 @@ void guard::begin_relay() {
 // --- other disks for a guest that runs
 
 void guard::refit() {
-  if (!guest_.runs() || refitting_) return;
+  if (!world_.has_disk || !may_leave()) return;
   refitting_ = true;
   core_->rest(now_ms());
   act();
@@ -79,6 +100,11 @@ void guard::look_at_refit() {
   world_.note("host %d: another relay for the same guest", int(host_.id.value()));
   refit_.reset();
   refitting_ = false;
+  change_relay();
+}
+
+void guard::change_relay() {
+  lets_run_ = false;
   for (const auto& [node, c] : links_) c->is_open = false;
   links_.clear();
   late_.clear();
@@ -96,13 +122,19 @@ void guard::tick() {
   later(50 * ms, [this] { tick(); });
   if (is_frozen()) return;
   look_at_refit();
+  watch_stream();
   if (core_->wake_ms() > now_ms()) return;
   core_->tick(now_ms());
   act();
 }
 
 void guard::decide(const copies::decision& d) {
-  core_->decide(d, now_ms());
+  source_.decide(d.vm, now_ms());
+  if (target_) target_->decide(d.vm, now_ms());
+  if (world_.has_disk)
+    core_->decide(d, now_ms());
+  else if (!target_ && !std::exchange(lets_run_, true))
+    guest_.begin();
   act();
 }
 
@@ -130,6 +162,7 @@ void guard::ended(bool clean) {
 
 void guard::kill_guest() {
   if (!guest_.runs()) return;
+  is_dead_ = true;
   guest_.die();
   guest_.hand_in_rest();
   ended(false);
@@ -155,6 +188,7 @@ void guard::drop_links() {
 void guard::act() {
   for (core_->take(actions_); !actions_.empty(); core_->take(actions_))
     for (const auto& a : std::exchange(actions_, {})) carry_out(a);
+  if (world_.o.moves) move();
 }
 
 void guard::carry_out(const copies::action& a) {
@@ -199,11 +233,14 @@ void guard::carry_out(const copies::action& a) {
           [this, job = a.job](bool) { core_->finished(job, 0, now_ms()); });
     case kind::stand_still:
       check_nobody_is_held();
+      lets_run_ = false;
       return tell_qemu([this] { guest_.stand_still(); });
     case kind::go_on:
+      lets_run_ = true;
       return tell_qemu([this] { guest_.go_on(); });
     case kind::begin:
-      return tell_qemu([this] { guest_.runs() ? guest_.go_on_anew() : guest_.begin(); });
+      lets_run_ = true;
+      return tell_qemu([this] { guest_.runs() || target_ ? guest_.go_on_anew() : guest_.begin(); });
   }
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/copies/mover.hpp"
 #include "runtime/copies/relay.hpp"
 #include "runtime/copies/send_order.hpp"
 #include "tests/sim/disks/guest.hpp"
@@ -19,20 +20,19 @@ namespace blixard::sim::disks {
 
 class guard {
  public:
-  guard(world& w, host& on, std::uint64_t assignment);
+  /// `awaits`: the try whose memory it waits for; 0: its guest boots.
+  guard(world& w, host& on, std::uint64_t assignment, std::uint64_t awaits = 0);
 
   [[nodiscard]] process number() const noexcept { return number_; }
-  /// The VM's generation that it was started for.
+  /// The stay that it is of (pb::Vm.placed_index); 0: the VM has not come yet.
   [[nodiscard]] std::uint64_t assignment() const noexcept { return assignment_; }
-  [[nodiscard]] const std::optional<copies::wish>& wanted() const {
-    return refit_ ? refit_ : core_->wanted();
-  }
-  [[nodiscard]] bool is_finished() const { return !refitting_ && core_->is_finished(); }
+  [[nodiscard]] std::optional<copies::wish> wanted() const;
+  [[nodiscard]] bool is_finished() const;
   [[nodiscard]] const copies::relay& core() const { return *core_; }
   [[nodiscard]] const guest& machine() const { return guest_; }
 
   void decide(const copies::decision& d);
-  void end_in_order() { guest_.end_in_order(); }
+  void end_in_order();
   /// Its guest is to get other disks: as they come and go while it runs.
   void refit();
   void kill_guest();
@@ -45,6 +45,20 @@ class guard {
   /// The host has no power: nothing more of it is sent.
   void drop_links();
 
+  // Live moves (guard_moves.cpp)
+  [[nodiscard]] bool is_leaving() const noexcept { return source_.is_under_way(); }
+  [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
+  [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
+  [[nodiscard]] bool may_leave() const noexcept;
+  [[nodiscard]] const copies::move_source& source() const noexcept { return source_; }
+  [[nodiscard]] bool has_locks() const noexcept { return has_locks_; }
+  [[nodiscard]] bool wants_locks() const noexcept { return wants_locks_; }
+  /// The VM is this host's: that is the stay of a guest that comes.
+  void learn_stay(const pb::Vm& vm);
+  /// The guard on that host waits for the memory of that try.
+  void leave_for(host& target, std::uint64_t generation);
+  void got_locks();
+
   // For the guest
   void later(us delay, task what);
   void write(std::uint32_t op, copies::stretch ranges);
@@ -54,7 +68,19 @@ class guard {
 
  private:
   using link = std::shared_ptr<connection>;
+  /// The way of the memory, through both nodes.
+  struct stream {
+    host* to = nullptr;
+    process target = 0;  // its guard
+    process from_node = 0;
+    process to_node = 0;
+    std::uint64_t sent = 0;
+    std::uint64_t converges_at = 0;
+    bool is_loaded = false;
+    bool is_closed = false;
+  };
   [[nodiscard]] std::uint64_t now_ms() const;
+  void change_relay();
   void begin_relay();
   void look_at_refit();
   void tick();
@@ -80,6 +106,16 @@ class guard {
   void say_alive(world& w, const link& c, us until);
   [[nodiscard]] std::vector<record> read(copies::stretch ranges) const;
 
+  // guard_moves.cpp
+  /// Tells the movers what the relay says, and does what they want.
+  void move();
+  void carry_out(copies::move_step step);
+  void let_go();
+  void watch_stream();
+  [[nodiscard]] bool is_broken(const stream& s) const;
+  void send_memory();
+  void end_sending(bool completed);
+
   world& world_;
   host& host_;
   process number_;
@@ -95,6 +131,18 @@ class guard {
   us refit_until_ = 0;
   std::optional<us> frozen_at_;
   us frozen_for_ = 0;  // all such times together
+
+  copies::move_source source_;
+  std::optional<copies::move_target> target_;
+  std::uint64_t awaits_;
+  std::shared_ptr<stream> out_;
+  std::weak_ptr<stream> in_;
+  bool has_sent_ = false;  // all of it, in this try
+  bool lets_run_ = false;  // the relay does
+  bool closing_ = false;   // for a move, until there is another relay
+  bool has_locks_ = true;
+  bool wants_locks_ = false;
+  bool is_dead_ = false;  // QEMU is
 };
 
 }  // namespace blixard::sim::disks

@@ -13,6 +13,7 @@ void guest::begin() {
   ++world_.counts.starts;
   runs_ = true;
   check_alone();
+  last_step_ = ++world_.last_step;
   world_.told.check(host_.file, host_.power_lost, host_.id);
   world_.told.restart(host_.file, world_.now(), host_.id);
   next();
@@ -20,9 +21,46 @@ void guest::begin() {
 
 void guest::check_alone() const {
   for (const auto& h : world_.hosts)
-    if (h.get() != &host_ && h->vm && h->vm->machine().runs() && !h->is_still())
+    if (h.get() != &host_ && h->vm && h->vm->machine().runs() && !h->vm->machine().is_held() &&
+        !h->is_still())
       throw failure("one writer at a time", "hosts " + std::to_string(host_.id.value()) + " and " +
                                                 std::to_string(h->id.value()) + " run the VM");
+}
+
+// --- moves
+
+void guest::load(const guest& from) noexcept {
+  last_step_ = from.last_step_;
+  runs_ = held_ = true;
+}
+
+/// It knows of every write that was done, and has none under way.
+void guest::arrive() {
+  world_.note("host %d: the guest goes on with its memory", int(host_.id.value()));
+  ++world_.counts.arrivals;
+  held_ = false;
+  step();
+  if (!world_.has_disk) return next();
+  const auto& vm = world_.state.latest().vm;
+  if (vm.node() == host_.id.value() && !vm.disks_open())
+    throw failure("a guest runs on open disks", "on host " + std::to_string(host_.id.value()));
+  const auto done = world_.told.all_done();
+  for (std::size_t i = 0; i < done.size(); ++i)
+    if (host_.file.cached[i] != done[i])
+      throw failure("no write is lost", "cell " + std::to_string(i) + " has write " +
+                                            std::to_string(host_.file.cached[i]) +
+                                            " after a live move, done was " +
+                                            std::to_string(done[i]));
+  world_.told.restart(host_.file, world_.now(), host_.id);
+}
+
+/// Whatever a guest does may reach the world: no other one must have done anything since its last.
+void guest::step() {
+  if (!world_.o.moves) return;
+  check_alone();
+  if (last_step_ != world_.last_step)
+    throw failure("no old memory goes on", "on host " + std::to_string(host_.id.value()));
+  last_step_ = ++world_.last_step;
 }
 
 // --- requests
@@ -52,7 +90,9 @@ void guest::next() {
 }
 
 void guest::issue() {
-  if (stands_ || ends_ || !world_.guest_writes) return;
+  if (stands_ || held_ || switches_) return;
+  step();
+  if (ends_ || !world_.guest_writes) return;
   const auto free = std::ranges::find(requests_, false, &request::used);
   if (free == requests_.end()) return;
   check_alone();

@@ -48,12 +48,21 @@ class guest {
   void die();
   /// For a guard that lives on: gives the relay what QEMU had sent, or some of it.
   void hand_in_rest();
+  /// For a move: it begins nothing new, whatever the relay says.
+  void hold(bool held) noexcept { held_ = held; }
+  /// QEMU stops it by itself for the last of its memory, and lets it go on if that fails.
+  void switch_over(bool switches) noexcept { switches_ = switches; }
+  /// With the memory of that one, and held.
+  void load(const guest& from) noexcept;
+  void arrive();
+  [[nodiscard]] bool is_held() const noexcept { return held_; }
   [[nodiscard]] bool runs() const noexcept { return runs_; }
   [[nodiscard]] bool is_idle() const;
   [[nodiscard]] const request& at(std::uint32_t op) const { return requests_[op]; }
 
  private:
   void next();
+  void step();
   void issue();
   void start(std::uint32_t op);
   void reach_file(std::uint32_t op);
@@ -71,8 +80,11 @@ class guest {
   guard& guard_;
   std::array<request, 8> requests_;
   std::uint64_t last_ = 0;
-  std::uint64_t copied_ = 0;  // ranges, in this standstill
+  std::uint64_t copied_ = 0;     // ranges, in this standstill
+  std::uint64_t last_step_ = 0;  // that its memory knows of
   bool runs_ = false;
+  bool held_ = false;
+  bool switches_ = false;
   bool stands_ = false;  // still, or about to
   bool is_still_ = false;
   bool ends_ = false;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/vm_copies.hpp"
 #include "runtime/copies/entries.hpp"
 #include "runtime/state/copies.hpp"
 #include "tests/sim/disks/guard.hpp"
@@ -54,7 +55,7 @@ void host::kill_all() {
 }
 
 void host::lose_power() {
-  const bool wrote = vm != nullptr || world_.told.ran_on() == id;
+  const bool wrote = (vm && !vm->is_arriving()) || world_.told.ran_on() == id;
   if (vm) vm->drop_links();
   writer.reset();
   kill_all();
@@ -134,7 +135,8 @@ void host::when_written(task then) {
 
 void host::accept(const std::shared_ptr<connection>& c, task accepted) {
   const bool is_newer_there = writer && writer->is_taken && writer->generation > c->generation;
-  if (daemon == 0 || vm || starting_ || is_newer_there) return send_back(world_, c, c->lost);
+  if (daemon == 0 || (vm && vm->has_locks()) || starting_ || is_newer_there)
+    return send_back(world_, c, c->lost);
   const auto former = std::exchange(writer, c);
   c->receiver = daemon;
   if (world_.o.surroundings == mutant::old_writer_stays) return accepted();
@@ -150,7 +152,8 @@ void host::learn() {
   if (vm && world_.state.give_back(*this, vm->assignment())) registered_ = 0;
   const auto newest = world_.state.index();
   if (registered_ == 0) registered_ = newest;
-  applied = world_.chance.one_in(8) ? world_.chance.between(applied, newest) : newest;
+  if (world_.now() >= lags_until)
+    applied = world_.chance.one_in(8) ? world_.chance.between(applied, newest) : newest;
   look();
 }
 
@@ -159,7 +162,11 @@ void host::look() {
   const bool is_sure = applied >= registered_;
   const bool is_mine = v.vm.node() == id.value();
   if (vm) {
-    if (is_sure && (!is_mine || v.vm.generation() != vm->assignment())) {
+    if (is_mine) vm->learn_stay(v.vm);
+    // While a node has its lease it takes what runs for the VM that it is to run.
+    const bool is_left_to_mover =
+        vm->assignment() == 0 || (is_mine && vm->is_leaving() && !vm->is_frozen());
+    if (is_sure && !is_left_to_mover && (!is_mine || v.vm.placed_index() != vm->assignment())) {
       world_.note("host %d: the VM is not here any more", int(id.value()));
       vm->die();
       vm.reset();
@@ -174,9 +181,18 @@ void host::look() {
     }
     return look_after_guard(v);
   }
-  if (is_mine && !v.leaving && world_.now() < lease_until &&
+  look_without_guard(v, is_sure);
+}
+
+void host::look_without_guard(const view& v, bool is_sure) {
+  const bool is_mine = v.vm.node() == id.value();
+  if (is_mine && is_sure) report_without_guest(v.vm);
+  const bool waits =
+      v.leaving || is_leaving(v.vm) ||
+      (may_be_handed_over(v.vm) && world_.o.surroundings != mutant::started_while_moving);
+  if (is_mine && !waits && world_.now() < lease_until &&
       (is_sure || world_.o.surroundings == mutant::started_early))
-    return start_guard(v.vm.generation());
+    return start_guard(v.vm.placed_index());
   if (is_mine && v.leaving && is_sure)
     world_.state.propose(*this, [of = v.vm.generation()](view& next) {
       if (next.vm.generation() != of || !next.leaving) return false;
@@ -189,34 +205,40 @@ void host::look() {
 
 void host::look_after_guard(const view& v) {
   vm->decide(copies::decision_of(v.vm));
-  if (v.leaving) vm->end_in_order();
+  if (v.vm.node() == id.value() && (v.leaving || is_leaving(v.vm))) vm->end_in_order();
   if (vm->is_finished()) {
     world_.note("host %d: the VM has ended", int(id.value()));
     vm.reset();
     return;
   }
   carry_wish();
+  look_after_move(v.vm);
 }
 
-/// Nobody else writes to the disk when it starts.
 void host::start_guard(std::uint64_t assignment) {
-  if (starting_) return;
-  starting_ = true;
-  const auto start = [this, assignment] {
-    starting_ = false;
+  claim_disk([this, assignment] {
     if (world_.now() >= lease_until) return;
     world_.note("host %d: starts the VM", int(id.value()));
     vm = std::make_shared<guard>(world_, *this, assignment);
     look();
+  });
+}
+
+void host::claim_disk(task then) {
+  if (starting_) return;
+  starting_ = true;
+  const auto claimed = [this, then = std::move(then)] {
+    starting_ = false;
+    then();
   };
-  if (world_.o.surroundings == mutant::old_writer_starts) return start();
+  if (world_.o.surroundings == mutant::old_writer_starts) return claimed();
   const auto former = std::exchange(writer, nullptr);
   if (former && std::exchange(former->is_taken, false)) send_back(world_, former, former->lost);
-  when_written(start);
+  when_written(claimed);
 }
 
 void host::carry_wish() {
-  const auto& wish = vm->wanted();
+  const auto wish = vm->wanted();
   if (!wish) return carried_.reset();
   if (carried_ == wish && (copies::is_progress(*wish) || world_.now() < carried_at_ + 300 * ms))
     return;

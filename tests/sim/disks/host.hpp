@@ -30,6 +30,7 @@ class host {
   us power_lost = 0;                        // when it was last
   us broken_until = 0;                      // its disk refuses writes
   us slow_until = 0;                        // its syncs take seconds
+  us lags_until = 0;                        // it applies nothing
   std::optional<std::uint64_t> unreadable;  // a range, for comparisons that somebody asks for
   copy_file file;
   std::shared_ptr<connection> writer;  // who may write to the file
@@ -57,6 +58,8 @@ class host {
 
   /// A connection for writing to the copy: then `accepted`, or lost() there.
   void accept(const std::shared_ptr<connection>& c, task accepted);
+  /// Starts a guard that waits for the memory of that try. False: not now.
+  [[nodiscard]] bool receive(std::uint64_t generation);
   /// Freezes the VM where there is no lease.
   void check_lease();
   /// Its VM does nothing: the host is suspended, or the VM is frozen.
@@ -75,11 +78,19 @@ class host {
   void learn();
   void look();
   void look_after_guard(const view& v);
+  void look_without_guard(const view& v, bool is_sure);
   void start_guard(std::uint64_t assignment);
+  /// Nobody else writes to the disk from `then` on.
+  void claim_disk(task then);
   /// When all that earlier writers have asked for has ended, whoever came in between.
   void when_written(task then);
   void carry_wish();
   void remove_file(std::uint64_t since);
+  // moves.cpp
+  void look_after_move(const pb::Vm& known);
+  void report_without_guest(const pb::Vm& known);
+  /// As VmReport: it counts for that generation alone.
+  void report(const pb::Vm& known, std::function<bool(pb::Vm&)> change);
 
   world& world_;
   std::size_t registered_ = 0;  // the first entry that it must know before it judges VMs
@@ -88,6 +99,9 @@ class host {
   bool starting_ = false;
   std::optional<copies::wish> carried_;
   us carried_at_ = 0;
+  us reported_at_ = 0;
+  std::uint64_t dialled_for_ = 0;  // the try
+  us dials_until_ = 0;
 };
 
 }  // namespace blixard::sim::disks

@@ -16,10 +16,11 @@ using blixard::sim::wrong;
 
 constexpr const char* usage =
     "blixard-disks-sim [--seed N] [--seeds K] [--faults M] [--without FAULT]...\n"
-    "                  [--verify] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
+    "                  [--verify] [--moves] [--mutant NAME] [--hunt] [--quiet] [--list]\n"
     "Simulates K VMs whose disks have copies on several hosts, seeds N, N+1, ..., M faults each;\n"
     "exit code 1 if an invariant breaks. With --hunt: until one breaks; exit code 1 if none does.\n"
-    "For planted bugs (--mutant). With --verify copies are compared, and their bytes rot.\n";
+    "For planted bugs (--mutant). With --verify copies are compared, and their bytes rot.\n"
+    "With --moves the VMs move live.\n";
 
 struct arguments {
   options run;
@@ -30,6 +31,7 @@ struct arguments {
 
 bool is_switch(arguments& a, std::string_view name) {
   if (name == "--list") list<fault>(fault_count, plantable());
+  if (name == "--moves") return a.run.moves = true;
   if (name != "--quiet" && name != "--hunt" && name != "--verify") return false;
   (name == "--quiet" ? a.quiet : name == "--hunt" ? a.hunt : a.run.verifies) = true;
   return true;
@@ -84,9 +86,10 @@ int main(int argc, char** argv) {
     if (!a.quiet)
       std::printf(
           "seed %llu hash %016llx s %llu events %llu writes %llu starts %llu decisions %llu "
-          "caught_up %llu thaws %llu\n",
+          "caught_up %llu thaws %llu arrivals %llu stays %llu\n",
           count(o.seed), count(r.hash), count(r.virtual_us / second), count(r.events),
-          count(r.writes), count(r.starts), count(r.decisions), count(r.caught_up), count(r.thaws));
+          count(r.writes), count(r.starts), count(r.decisions), count(r.caught_up), count(r.thaws),
+          count(r.arrivals), count(r.stays));
     std::fflush(stdout);
     if (!r.failed) continue;
     show(o);

@@ -6,13 +6,19 @@ namespace blixard::sim::disks {
 namespace {
 
 constexpr std::array<std::string_view, fault_count> faults{
-    "daemon_killed", "host_killed", "power_lost",   "suspended",    "cut_off",
-    "put_back",      "disk_error",  "slow_disk",    "guest_killed", "moved",
-    "replaced",      "refitted",    "cluster_lost", "verified",     "rotted"};
+    "daemon_killed", "host_killed", "power_lost",   "suspended",  "cut_off",      "put_back",
+    "disk_error",    "slow_disk",   "guest_killed", "moved",      "replaced",     "refitted",
+    "cluster_lost",  "verified",    "rotted",       "moved_live", "told_to_stay", "lags"};
 
-constexpr std::array<std::string_view, mutant_count> mutants{
-    "none",           "copy_is_original", "old_writer_stays", "old_writer_starts",
-    "lease_outlived", "started_anywhere", "started_early",    "back_after_use"};
+constexpr std::array<std::string_view, mutant_count> mutants{"none",
+                                                             "copy_is_original",
+                                                             "old_writer_stays",
+                                                             "old_writer_starts",
+                                                             "lease_outlived",
+                                                             "started_anywhere",
+                                                             "started_early",
+                                                             "back_after_use",
+                                                             "started_while_moving"};
 
 constexpr std::array<std::string_view, copies_bug_count> bugs{
     "none",
@@ -104,6 +110,7 @@ std::string replay_command(const options& o) {
   for (std::size_t i = 0; i < fault_count; ++i)
     if (o.without[i]) command += " --without " + std::string{faults[i]};
   if (o.verifies) command += " --verify";
+  if (o.moves) command += " --moves";
   if (const auto name = planted_in(o); !name.empty()) command += " --mutant " + std::string{name};
   return command;
 }

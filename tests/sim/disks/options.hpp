@@ -29,28 +29,34 @@ enum class fault : std::uint8_t {
   // With options::verifies:
   verified,  // somebody has the copies compared, or repaired
   rotted,    // bytes of a file become others, or cannot be read
+  // With options::moves:
+  moved_live,    // somebody moves the VM with its memory
+  told_to_stay,  // ... or cancels that, makes it cold, or gives the VM another command
+  lags,          // a host applies nothing for a while, and then all at once
 };
-inline constexpr std::size_t fault_count = 15;
+inline constexpr std::size_t fault_count = 18;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs of what surrounds the decisions, which the simulation does itself.
 enum class mutant : std::uint8_t {
   none,
-  copy_is_original,   // a file that was put back is taken for the one that the stamp is of
-  old_writer_stays,   // a copy takes writes of a connection that was replaced
-  old_writer_starts,  // a VM starts while another host still writes to its disk
-  lease_outlived,     // a VM runs on when its host's lease has ended
-  started_anywhere,   // the cluster starts a VM from any copy
-  started_early,      // a node starts a VM before it knows what became of it meanwhile
-  back_after_use,     // a host gets a frozen VM back that has run on another one meanwhile
+  copy_is_original,      // a file that was put back is taken for the one that the stamp is of
+  old_writer_stays,      // a copy takes writes of a connection that was replaced
+  old_writer_starts,     // a VM starts while another host still writes to its disk
+  lease_outlived,        // a VM runs on when its host's lease has ended
+  started_anywhere,      // the cluster starts a VM from any copy
+  started_early,         // a node starts a VM before it knows what became of it meanwhile
+  back_after_use,        // a host gets a frozen VM back that has run on another one meanwhile
+  started_while_moving,  // a host starts another guest while a hand-over may be on its way
 };
-inline constexpr std::size_t mutant_count = 8;
+inline constexpr std::size_t mutant_count = 9;
 
 struct options {
   std::uint64_t seed = 1;
   std::uint64_t faults = 30;                // how many things go wrong
   std::array<bool, fault_count> without{};  // faults that the caller leaves out
   bool verifies = false;                    // copies are compared, and rot
+  bool moves = false;  // the VM moves live; in a third of the seeds it has no disk
   mutant surroundings = mutant::none;
   copies_bug decisions = copies_bug::none;
 };

@@ -21,8 +21,8 @@ void world::trouble() {
          writer != 0 && chance.one_in(3) ? at(node_id{writer}) : where);
 }
 
-void world::tempt(host& where) {
-  if (drawn_.empty() || !chance.one_in(40)) return;
+void world::tempt(host& where, std::uint64_t one_in) {
+  if (drawn_.empty() || !chance.one_in(one_in)) return;
   after(takes(20 * ms), [this, &where] {
     if (!drawn_.empty()) strike(drawn_[chance.below(drawn_.size())], where);
   });
@@ -66,7 +66,10 @@ void world::strike(fault what, host& where) {
     case fault::replaced:
       return replace(where);
     case fault::moved:
-      (void)state.commit([](view& v) { return v.vm.node() != 0 && (v.leaving = true); });
+      (void)state.commit([](view& v) {
+        v.vm.clear_move_to();
+        return v.vm.node() != 0 && (v.leaving = true);
+      });
       return;
     case fault::refitted:
       if (where.vm && !where.is_still()) where.vm->refit();
@@ -75,6 +78,13 @@ void world::strike(fault what, host& where) {
       return ask_to_verify(chance.one_in(3));
     case fault::rotted:
       return rot(where, chance.one_in(4));
+    case fault::moved_live:
+      return (void)move_to(*hosts[chance.below(hosts.size())]);
+    case fault::told_to_stay:
+      return tell_to_stay();
+    case fault::lags:
+      where.lags_until = now_ + lasts;
+      return;
     case fault::cluster_lost:
       if (!state.begin_anew()) return;
       for (const auto& h : hosts) {
@@ -88,6 +98,7 @@ void world::strike(fault what, host& where) {
 
 /// The copy of that host, or any. The node that runs the VM may hear of both at once.
 void world::replace(const host& where) {
+  if (!has_disk) return;
   const auto& vm = state.latest().vm;
   const auto& all = vm.disks(0).copies();
   const auto node = copy_on(vm, where.id) != nullptr && vm.node() != where.id.value()
@@ -140,11 +151,12 @@ void world::bring_back(host& where, bool may_be_older) {
 void world::heal() {
   note("everything is well again");
   drawn_.clear();
+  is_healed = true;
   cuts_.clear();
   pass(20 * second);  // what is to come back is back
   for (const auto& h : hosts) {
     h->resume();
-    h->broken_until = h->slow_until = 0;
+    h->broken_until = h->slow_until = h->lags_until = 0;
     bring_back(*h, false);
   }
   cuts_.clear();

@@ -22,18 +22,21 @@ world::world(const options& opt, bool tells)
       cells(cells_per_range * chance.between(40, 300)),
       tells_(tells) {
   if (o.seed % 4 == 1) lag = (1 + o.seed / 4 % 5 * 2) * second;
+  has_disk = !o.moves || o.seed % 3 != 0;
+  guest_writes = has_disk;
   told = memory(cells, lag);
   guest_hurries = chance.one_in(12);
   for (std::uint64_t n = 1; n <= 3 + chance.below(2); ++n)
     hosts.push_back(std::make_unique<host>(*this, node_id{n}));
   for (std::size_t i = 0; i < fault_count; ++i) {
     const auto f = static_cast<fault>(i);
-    const bool drawn = f == fault::cluster_lost ? o.seed % 4 == 0
-                       : f == fault::verified   ? o.verifies
-                       : f == fault::rotted     ? o.verifies && chance.one_in(2)
-                       : f == fault::refitted   ? o.seed % 3 == 2
-                                                : chance.one_in(2);
-    if (!o.without[i] && drawn) drawn_.push_back(f);
+    const bool drawn = f >= fault::moved_live     ? o.moves
+                       : f == fault::cluster_lost ? o.seed % 4 == 0
+                       : f == fault::verified     ? o.verifies
+                       : f == fault::rotted       ? o.verifies && chance.one_in(2)
+                       : f == fault::refitted     ? o.seed % 3 == 2
+                                                  : chance.one_in(2);
+    if (!o.without[i] && drawn) drawn_.insert(drawn_.end(), f == fault::moved_live ? 4 : 1, f);
   }
 }
 
@@ -107,6 +110,8 @@ std::string world::situation() const {
   const auto& vm = state.latest().vm;
   std::string text = "generation " + std::to_string(vm.copies_generation()) + ", VM on host " +
                      std::to_string(vm.node());
+  if (vm.move_to() != 0) text += ", moves to " + std::to_string(vm.move_to());
+  if (!has_disk) return text;
   for (const auto& c : vm.disks(0).copies())
     text += ", " + std::to_string(c.node()) + " " + pb::Disk::CopyState_Name(c.state());
   if (vm.node() == 0 || !at(node_id{vm.node()}).vm) return text;
@@ -150,7 +155,7 @@ bool world::is_whole() const {
 }
 
 /// No file is left that proves to be as new as the cluster knows it: people have to decide.
-bool world::may_wait() const { return good_copies().empty(); }
+bool world::may_wait() const { return has_disk && good_copies().empty(); }
 
 void world::check_equal(bool durable) const {
   const host* first = nullptr;
@@ -168,6 +173,8 @@ void world::check_equal(bool durable) const {
 }
 
 void world::check_end() {
+  if (o.moves) check_moves();
+  if (!has_disk) return;
   const auto runs = [this] { return is_whole() || may_wait(); };
   until(runs, 300 * second, "a guest does not wait for ever");
   if (may_wait()) return;

@@ -36,6 +36,10 @@ struct outcome {
   std::uint64_t thaws = 0;      // guests that went on after a time without a lease
   std::uint64_t decisions = 0;  // entries about the copies
   std::uint64_t caught_up = 0;  // "in sync"
+  std::uint64_t outs = 0;       // "out"
+  std::uint64_t arrivals = 0;   // guests that went on at the target of a live move
+  std::uint64_t stays =
+      0;  // guests that went on at its source, though all of their memory had gone
   std::vector<std::string> story;
 };
 
@@ -63,12 +67,15 @@ class world {
   us lag = 0;                  // how far copies may be behind
   bool guest_hurries = false;  // writes small pieces all over its disk, faster than they are copied
   bool reads_slowly = false;   // for a comparison, where the VM runs
+  bool has_disk = true;
+  bool is_healed = false;
+  std::uint64_t last_step = 0;  // that any guest has made
   std::uint64_t last_process = 0;
   outcome counts;
 
   [[nodiscard]] host& at(node_id node) const;
   /// Something is about to happen that this host has a part in: a good moment for a fault.
-  void tempt(host& where);
+  void tempt(host& where, std::uint64_t one_in = 40);
   /// Whether two hosts hear each other.
   [[nodiscard]] bool reach(const host& a, const host& b) const;
   /// All copies that the cluster has for good, and whose files prove it.
@@ -108,6 +115,11 @@ class world {
   void rot(host& where, bool unreadable);
   void verify_to_end(bool repair);
   void check_comparisons();
+
+  // Live moves
+  bool move_to(const host& target);
+  void tell_to_stay();
+  void check_moves();
 
   // The end
   void check_end();
