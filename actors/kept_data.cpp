@@ -19,7 +19,10 @@ kept_data::kept_data(const shared_facts& facts, vm::supervisor& supervisor)
       supervisor_(supervisor),
       verifications_(facts.registry->counter<metrics::metric::vm_verifications>()),
       copies_differing_(facts.registry->gauge<metrics::metric::vm_copies_differing>()),
-      trash_bytes_(facts.registry->gauge<metrics::metric::vm_trash>()) {}
+      trash_bytes_(facts.registry->gauge<metrics::metric::vm_trash>()),
+      moves_arrived_(facts.registry->counter<metrics::metric::vm_moves_arrived>()),
+      moves_failed_(facts.registry->counter<metrics::metric::vm_moves_failed>()),
+      standstill_(facts.registry->histogram<metrics::metric::vm_move_standstill>()) {}
 
 void kept_data::node_is(const pb::Node& node) {
   const auto text = [this](const std::string& id) {
@@ -38,7 +41,22 @@ void kept_data::node_is(const pb::Node& node) {
   trash_bytes_.set(trash_bytes_of(node));
 }
 
+/// By the node that has the VM when its move has ended.
+void kept_data::count_move(vm_id id, const pb::Vm* vm) {
+  const auto was = moving_.extract(id);
+  if (vm == nullptr) return;
+  if (vm->has_arrival())
+    moving_[id] = vm->arrival().moved().index();
+  else if (vm->has_move())
+    moving_[id] = vm->move().index();
+  if (was.empty() || was.mapped() != vm->moved().index()) return;
+  if (vm->moved().outcome() != pb::Moved::ARRIVED) return moves_failed_.add();
+  moves_arrived_.add();
+  standstill_.observe(vm->moved().still_ms() * 1'000'000);
+}
+
 void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
+  count_move(id, vm);
   const auto was = verifying_.extract(id);
   if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
   if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
@@ -51,6 +69,7 @@ void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
 
 void kept_data::forget_vms() {
   verifying_.clear();
+  moving_.clear();
   differing_.clear();
   copies_differing_.set(differing_.size());
 }

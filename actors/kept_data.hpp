@@ -1,5 +1,5 @@
 // This node's part in the trash (runtime/state/trash.hpp), and what its metrics say of comparisons
-// of copies.
+// of copies and of live moves.
 //
 // The node never deletes a file of the trash by itself. It says what it finds, and when its file
 // system is nearly full it asks the cluster to give up the oldest VM.
@@ -36,13 +36,19 @@ class kept_data {
                                                               const pb::Node& node);
 
  private:
+  void count_move(vm_id id, const pb::Vm* vm);
+
   const shared_facts& facts_;
   vm::supervisor& supervisor_;
   std::map<vm_id, std::uint64_t> verifying_;  // pb::Verifying.id
   std::set<vm_id> differing_;
+  std::map<vm_id, std::uint64_t> moving_;  // pb::Begun.index
   metrics::counter verifications_;
   metrics::gauge copies_differing_;
   metrics::gauge trash_bytes_;
+  metrics::counter moves_arrived_;
+  metrics::counter moves_failed_;
+  metrics::histogram standstill_;
 };
 
 }  // namespace blixard::actors

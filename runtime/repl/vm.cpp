@@ -18,6 +18,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
 #include "runtime/repl/vm_flags.hpp"
+#include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -72,12 +73,6 @@ constexpr std::array list_flags{
     limit,
     after,
     stale};
-constexpr std::array move_flags{
-    flag_spec{.name = "--to",
-              .value = "NODE",
-              .help = "the new node [the best other one]",
-              .kind = completes::node},
-    flag_spec{.name = "--abort", .help = "cancel the move, if the VM has not left yet"}, tenant};
 constexpr std::array read_vm_flags{tenant, stale};
 constexpr std::array explain_flags{reach, tenant, stale};
 constexpr std::array logs_flags{
@@ -103,23 +98,6 @@ result act(const invocation& i, const request_context& c) {
   action.set_accept_loss(i.has("--accept-loss"));
   action.set_keep_disks(i.has("--keep-disk"));
   action.set_now(i.has("--now"));  // as members of earlier releases do anyway
-  return propose(frame_kind::command, command, c);
-}
-
-result vm_move(const invocation& i, const request_context& c) {
-  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
-  pb::Command command;
-  auto& move = *command.mutable_vm_move();
-  move.set_tenant(tenant_of(i));
-  move.set_name(i.args[0]);
-  const auto to = i.value("--to");
-  if (to && i.has("--abort")) return refuse("--to and --abort contradict each other");
-  move.set_anywhere(!to && !i.has("--abort"));
-  if (to) {
-    const auto node = node_number(*to);
-    if (!node) return at_flag("--to", node.error());
-    move.set_to(*node);
-  }
   return propose(frame_kind::command, command, c);
 }
 
@@ -325,8 +303,8 @@ const noun& vm_noun() {
                                 "change a VM: at once, or from its next start on",
                                 "vm set db --memory 2G", action::request, vm_set, make_vm_setting},
                    command_spec{"vm", "move", vm_arg, move_flags,
-                                "shut a VM down and start it on another node, with its disk",
-                                "vm move db --to 2", action::request, vm_move},
+                                "move a VM to another node, while it runs if it can",
+                                "vm move db --to 2", action::request, vm_move, make_move},
                    command_spec{"vm", "delete", vms_arg, delete_flags,
                                 "delete VMs, with their own disks", "vm delete web",
                                 action::several, act<pb::VM_DELETE>},

@@ -18,6 +18,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_health.hpp"
+#include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -249,7 +250,9 @@ void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
 /// What is still to come, behind what is true: a command answers before a node has acted on it.
 std::string to_come(const pb::Vm& vm, const node_names& names) {
   const bool placed = vm.node() != 0;
-  if (vm.move_to() != 0) return ", moves to node " + names.of(vm.move_to());
+  if (vm.move_to() != 0)
+    return (vm.moving().live() ? ", moves live to node " : ", moves to node ") +
+           names.of(vm.move_to());
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() != pb::PHASE_PAUSED) return ", to be paused";
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PAUSED)
     return ", to be resumed";
@@ -348,6 +351,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("why", why_text(vm));
   f.add("desired", desired_name(vm.desired()));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
+  f.add("moves", move_text(vm, names));
+  f.add("last live move", last_move_text(vm, names));
   f.add("backend", backend_text(vm));
   f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
   f.add("vcpus", std::to_string(spec.vcpus()));
@@ -436,6 +441,8 @@ json vm_json(const pb::Vm& vm) {
       {"copies", spec.copies()},
       {"copy_lag_seconds", spec.copy_lag_seconds()},
       {"move_to", vm.move_to()},
+      {"move", move_json(vm)},
+      {"last_move", last_move_json(vm)},
       {"first_boot", first_boot_json(spec)},
       {"runs_as", runs_as_json(vm)},
       {"next_start", next_start_json(vm)},

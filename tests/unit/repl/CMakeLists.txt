@@ -4,7 +4,7 @@ blixard_test(repl_grammar_test SOURCES answers_test.cpp build_test.cpp cluster_p
 target_compile_definitions(repl_grammar_test PRIVATE
   BLIXARD_SOURCES="${CMAKE_SOURCE_DIR}")
 blixard_test(repl_session_test SOURCES backup_test.cpp procedure_test.cpp restore_test.cpp task_test.cpp
-    rights_requests_test.cpp vm_requests_test.cpp
+    rights_requests_test.cpp vm_move_test.cpp vm_requests_test.cpp
   LINK blixard_repl nlohmann_json::nlohmann_json)
 blixard_test(repl_event_test SOURCES event_test.cpp LINK blixard_repl)
 blixard_test(repl_guest_test SOURCES guest_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)

@@ -72,6 +72,14 @@ function inShell(vm, title, words) {
     h('p.quiet', 'This command works with files of your machine. Run it in a shell there.'), commandBox(line)));
 }
 
+/** A move that is under way can only be cancelled here. */
+function moveItem(vm) {
+  const [title, options] = vm.move_to
+    ? ['Cancel its move', { values: { abort: true }, without: ['to', 'cold', 'live', 'verify', 'until_done', 'no_wait'] }]
+    : ['Move to another host', { first: ['to', 'cold', 'live'], without: ['abort', 'until_done', 'no_wait'] }];
+  return { title, note: 'vm move', run: () => about(vm, 'vm move', title, 'vm', options) };
+}
+
 /** The items of a VM's menu. */
 export function moreFor(vm) {
   const form = (title, name) => ({ title, note: name, run: () => about(vm, name, title) });
@@ -86,7 +94,7 @@ export function moreFor(vm) {
     shell('Back up', 'backup create', `${vm.name} ${vm.name}.qcow2`),
   ];
   return [
-    form('Move to another host', 'vm move'),
+    moveItem(vm),
     { title: 'Create one like it', note: 'vm create', run: () => openCreate({ like: vm.name, ...tenantOf(vm) }) },
     ...vm.backend === 'process' ? [] : ofGuest,
     ...vm.phase === 'running' ? [] : [form('Start with options', 'vm start')],

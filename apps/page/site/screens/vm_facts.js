@@ -11,10 +11,30 @@ import { prose } from '../parts/prose.js';
 
 const RESTART = { always: 'always', 'on-failure': 'after a failure', never: 'never' };
 
-export const facts = vm => [settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)]];
+export const facts = vm => [moves(vm), settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)]];
 
 const sizeText = ({ vcpus, memory_bytes }) => `${count(vcpus, 'vCPU')}, ${size(memory_bytes)}`;
 const each = texts => texts.filter(Boolean).map(text => h('p', text));
+
+const STEPS = {
+  disk: 'its disk is copied', memory: 'its memory is sent', arrival: 'its guest is about to go on', shutdown: 'it shuts down',
+};
+const OUTCOMES = { failed: 'it failed', started_anew: 'its memory was lost, and it started anew' };
+
+function moves({ move, last_move: last }) {
+  return (move || last) && card('Moves', null, pairs([
+    ['Now', move && each([
+      mark('busy', 'turns', `${move.live ? 'live' : 'cold'} to ${hostName(move.to)}: ${STEPS[move.step]}`),
+      move.left_bytes && h('small', `${size(move.left_bytes)} left`),
+      move.reason && h('small', prose(move.reason)),
+    ])],
+    ['Last live move', last && each([
+      `${hostName(last.from)} → ${hostName(last.to)}, ${clock(last.time_ms)}`,
+      h('small', OUTCOMES[last.outcome] ?? `the guest stood still for ${last.still_ms} ms`),
+      last.reason && h('small', prose(last.reason)),
+    ])],
+  ]));
+}
 
 function settings(vm) {
   const { node, require, anti_affinity: group, max_per_node: most, soft, spread } = vm.placement;
