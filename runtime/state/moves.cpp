@@ -257,6 +257,15 @@ void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
   *answer.mutable_vm() = *w.vms_and_nodes.vm(vm_id{old->id()});
 }
 
+void start_elsewhere(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
+  pb::VmMove request;
+  request.set_tenant(vm.spec().tenant());
+  request.set_name(vm.spec().name());
+  request.set_anywhere(true);
+  request.set_cold(true);
+  move_vm(w, request, answer);
+}
+
 void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, request.name());

@@ -18,6 +18,9 @@ namespace blixard::state {
 /// What move_vm would do, or its refusal.
 void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
 
+/// A restart on the best other node: a cold move.
+void start_elsewhere(const at_work& w, const pb::Vm& vm, pb::Answer& answer);
+
 /// CopiesChange.HAND_OVER
 void hand_vm_over(const at_work& w, const pb::Vm& vm, const pb::CopiesChange& change,
                   pb::Answer& answer);

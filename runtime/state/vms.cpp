@@ -15,6 +15,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/images.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/node_names.hpp"
@@ -325,14 +326,7 @@ void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
   if (vm->desired() == pb::DESIRED_STOPPED)
     return cannot(*vm, "is stopped", answer,
                   advise(*this, vm->spec(), {"start", " starts it", "start it"}));
-  if (vm->outgrown() && is_wanted_elsewhere(*vm)) {
-    pb::VmMove move;
-    move.set_tenant(vm->spec().tenant());
-    move.set_name(vm->spec().name());
-    move.set_anywhere(true);
-    move.set_cold(true);
-    return move_vm(*this, move, answer);
-  }
+  if (vm->outgrown() && is_wanted_elsewhere(*vm)) return start_elsewhere(*this, *vm, answer);
   pb::Vm next = told(*vm, reason::TOLD_TO_RESTART);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_restarts(vm->restarts() + 1);

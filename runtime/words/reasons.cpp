@@ -8,8 +8,8 @@
 #include "runtime/words/health.hpp"
 #include "runtime/words/keeping.hpp"
 #include "runtime/words/memory.hpp"
-#include "runtime/words/policies.hpp"
 #include "runtime/words/moves.hpp"
+#include "runtime/words/policies.hpp"
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
 
