@@ -74,9 +74,10 @@ function inShell(vm, title, words) {
 
 /** A move that is under way can only be cancelled here. */
 function moveItem(vm) {
-  const [title, options] = vm.move_to
-    ? ['Cancel its move', { values: { abort: true }, without: ['to', 'cold', 'live', 'verify', 'until_done', 'no_wait'] }]
-    : ['Move to another host', { first: ['to', 'cold', 'live'], without: ['abort', 'until_done', 'no_wait'] }];
+  const waiting = ['until_done', 'no_wait'];
+  const title = vm.move_to ? 'Cancel its move' : 'Move to another host';
+  const options = vm.move_to ? { values: { abort: true }, without: ['to', 'cold', 'live', 'verify', ...waiting] }
+    : { first: ['to', 'cold', 'live'], without: ['abort', ...waiting] };
   return { title, note: 'vm move', run: () => about(vm, 'vm move', title, 'vm', options) };
 }
 

@@ -17,7 +17,10 @@ const sizeText = ({ vcpus, memory_bytes }) => `${count(vcpus, 'vCPU')}, ${size(m
 const each = texts => texts.filter(Boolean).map(text => h('p', text));
 
 const STEPS = {
-  disk: 'its disk is copied', memory: 'its memory is sent', arrival: 'its guest is about to go on', shutdown: 'it shuts down',
+  disk: 'its disk is copied',
+  memory: 'its memory is sent',
+  arrival: 'its guest is about to go on',
+  shutdown: 'it shuts down',
 };
 const OUTCOMES = { failed: 'it failed', started_anew: 'its memory was lost, and it started anew' };
 
