@@ -35,6 +35,8 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"SnapshotList", "images", "snapshot list"},
     {"BackupList", "store_report", "backup list|backup delete"},
     {"BackupRuns", "vm", "backup run"},
+    {"Policy", "policies", "policy show|policy create|policy set|policy run"},
+    {"PolicyList", "policies", "policy list"},
     {"TrashList", "trash", "trash list"},
     {"Network", "networks", "network show|network create|network set"},
     {"NetworkList", "networks", "network list"},

@@ -9,6 +9,7 @@ blixard_library(base
     entropy.cpp
     fault.cpp
     flags.cpp
+    hidden_line.cpp
     home.cpp
     ipv4.cpp
     ipv6.cpp

@@ -6,6 +6,7 @@ blixard_library(repl
     "access.cpp cluster_plan.cpp token.cpp"
     "backup.cpp build.cpp build_parts.cpp cluster.cpp complete.cpp ctl_exit.cpp disk.cpp"
     "drain.cpp elsewhere.cpp first_boot.cpp format.cpp format_json.cpp format_text.cpp help.cpp hotpaths.cpp"
+    "policy.cpp policy_show.cpp"
     "figures.cpp top.cpp"
     "image_add.cpp kv.cpp network.cpp node.cpp"
     "new_file.cpp node_job.cpp nouns.cpp parts.cpp procedure.cpp qcow2_file.cpp quota.cpp
@@ -17,6 +18,7 @@ blixard_library(repl
     "manifest.cpp vm.cpp vm_backup.cpp vm_flags.cpp vm_restore.cpp vm_set.cpp"
   LINK
     blixard_base
+    blixard_calendar
     blixard_messages
     blixard_proto
     blixard_tls)

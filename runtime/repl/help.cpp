@@ -110,6 +110,10 @@ constexpr std::array meanings{
     meaning{"disk", "set aside", "left behind on a node by a VM that has moved; nothing uses it"},
     meaning{"disk", "catching up", "a copy that is being brought up to date"},
     meaning{"disk", "out since", "a copy that lacks what was written since then"},
+    meaning{"policy", "good", "the VM's last backup or snapshot is good"},
+    meaning{"policy", "never", "its first one is still to come; also \"not yet\""},
+    meaning{"policy", "failing", "its last attempt has failed"},
+    meaning{"policy", "late", "a whole date has gone by without a good one"},
     meaning{"access", "viewer", "sees what a tenant has"},
     meaning{"access", "operator", "also creates, changes and deletes it"},
     meaning{"access", "admin", "also gives roles in the tenant"},
@@ -131,13 +135,19 @@ std::string group_help(std::string_view group) {
 std::string overview() {
   std::vector<std::pair<std::string, std::string>> rows;
   std::string tools;
+  std::string_view last_group;
   for (const auto& c : command_table()) {
     if (c.group.empty() || c.group == "wait" || c.group == "cache") {
       tools += (tools.empty() ? "" : ", ") + c.name();
       continue;
     }
-    if (rows.empty() || rows.back().first != c.group) rows.emplace_back(c.group, "");
-    rows.back().second += (rows.back().second.empty() ? "" : ", ") + std::string(c.verb);
+    // Tokens are a matter of access, and the screen has no line to spare.
+    const std::string_view row_of = c.group == "token" ? "access" : c.group;
+    if (rows.empty() || rows.back().first != row_of) rows.emplace_back(row_of, "");
+    auto& verbs = rows.back().second;
+    verbs += verbs.empty() ? "" : c.group == last_group ? ", " : "; " + std::string(c.group) + " ";
+    verbs += c.verb;
+    last_group = c.group;
   }
   rows.emplace_back("tools", tools);
   std::string out =

@@ -23,14 +23,15 @@ const noun& snapshot_noun();
 const noun& backup_noun();
 const noun& backup_store_noun();
 const noun& task_noun();
+const noun& policy_noun();
 const noun& tool_noun();
 
 const std::vector<const noun*>& nouns() {
   static const std::vector<const noun*> all{
-      &vm_noun(),     &guest_noun(),        &disk_noun(),  &image_noun(),   &snapshot_noun(),
-      &backup_noun(), &backup_store_noun(), &trash_noun(), &network_noun(), &rule_noun(),
-      &node_noun(),   &cluster_noun(),      &event_noun(), &task_noun(),    &kv_noun(),
-      &quota_noun(),  &access_noun(),       &token_noun(), &tool_noun()};
+      &vm_noun(),     &guest_noun(),        &disk_noun(),    &image_noun(), &snapshot_noun(),
+      &backup_noun(), &backup_store_noun(), &policy_noun(),  &trash_noun(), &network_noun(),
+      &rule_noun(),   &node_noun(),         &cluster_noun(), &event_noun(), &task_noun(),
+      &kv_noun(),     &quota_noun(),        &access_noun(),  &token_noun(), &tool_noun()};
   return all;
 }
 

@@ -6,6 +6,7 @@
 
 #include "runtime/base/backup_target.hpp"
 #include "runtime/base/entropy.hpp"
+#include "runtime/base/hidden_line.hpp"
 #include "runtime/base/home.hpp"
 #include "runtime/base/named_file.hpp"
 #include "runtime/repl/build_parts.hpp"
@@ -17,12 +18,31 @@ namespace {
 constexpr std::uint32_t errand_pause_ms = 100;
 constexpr int errand_lost_max = 30;
 
-tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name) {
+/// As a file would have them. A passphrase that may become that of a new target is asked twice.
+tl::expected<std::string, error> typed_secrets(const backup_target& place, bool may_be_new) {
+  if (place.is == backup_target::kind::sftp)
+    return build::refuse("a private key cannot be typed", "name a file, or give it through a pipe");
+  std::string out;
+  const auto add = [&](const std::string& name, std::string_view question) {
+    auto line = ask_hidden_line(question);
+    out += name + "='" + line.value_or("") + "'\n";
+    return line;
+  };
+  const auto passphrase = add("RESTIC_PASSWORD", "passphrase (it is not shown): ");
+  const auto again = passphrase && may_be_new ? ask_hidden_line("the same again: ") : passphrase;
+  if (again && again != passphrase) return build::refuse("the two passphrases differ");
+  if (again &&
+      (place.is != backup_target::kind::s3 ||
+       (add("AWS_ACCESS_KEY_ID", "access key: ") && add("AWS_SECRET_ACCESS_KEY", "secret key: "))))
+    return out;
+  return build::refuse("nothing was done", {}, errc::cancelled);
+}
+
+tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
+                                            const backup_target& place) {
   if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
   const bool is_input = name == "-";
-  if (is_input && ::isatty(STDIN_FILENO) != 0)
-    return build::refuse("standard input is a terminal, which would show them",
-                         "name a file, or give them through a pipe");
+  if (is_input && ::isatty(STDIN_FILENO) != 0) return typed_secrets(place, i.has("--to"));
   const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());
   return read_named_file(path, target_secrets_max_bytes).map_error([&](const error& e) {
     return make_error(errc::invalid_argument, path + ": " + e.message);
@@ -41,7 +61,7 @@ tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string
   if (!place) return build::at_flag(flag, place.error());
   out.set_url(place->url);
   if (!file) return out;
-  const auto secrets = secrets_in(i, *file);
+  const auto secrets = secrets_in(i, *file, *place);
   const auto whole = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
   if (!whole) return build::at_flag(secrets_flag.name, whole.error());
   out.set_secrets(*secrets);

@@ -16,7 +16,7 @@ inline constexpr flag_spec from_flag{
 inline constexpr flag_spec secrets_flag{
     .name = "--secrets",
     .value = "FILE",
-    .help = "file with the target's passphrase and keys (-: standard input)",
+    .help = "file with the target's passphrase and keys (-: standard input; a terminal is asked)",
     .kind = completes::file};
 
 /// What `flag` and --secrets say, checked. Each is empty where it is not given. Errors:

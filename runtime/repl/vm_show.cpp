@@ -14,6 +14,7 @@
 #include "runtime/repl/keep.hpp"
 #include "runtime/repl/next_start.hpp"
 #include "runtime/repl/parts.hpp"
+#include "runtime/repl/policy.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
@@ -359,6 +360,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("memory", format_size(spec.memory_bytes()));
   f.add("next start", next_start_text(vm));
   add_disks(vm, names, f);
+  add_policies(vm, names, f);
   add_image(spec, f);
   f.add("first boot", first_boot_text(spec));
   f.add("address", addresses_text(vm));
@@ -452,6 +454,7 @@ json vm_json(const pb::Vm& vm) {
       {"nics", nics_json(vm)},
       {"publish", published_json(spec)},
       {"joining", json(std::vector(vm.joining().begin(), vm.joining().end()))},
+      {"policies", policies_json(vm)},
       {"disks_reason", vm.disks_reason()}};
 }
 
