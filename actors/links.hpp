@@ -38,7 +38,8 @@ class tls_credentials;
 }
 namespace blixard::state {
 struct rights_view;
-}
+struct backup_view;
+}  // namespace blixard::state
 namespace blixard::network {
 class host_network;
 }
@@ -104,6 +105,7 @@ struct shared_facts {
   /// Writer: node-state, which then counts up (release).
   replaced<state::rights_view> rights;
   std::atomic<std::uint64_t> rights_version{0};
+  replaced<state::backup_view> backup_news;  // null: it does not lead. Writer: node-state
   /// The highest index that a leader called committed, also while this node's log ends before it.
   std::atomic<std::uint64_t> committed_elsewhere{0};  // writer: raft
   /// The disk (pb::Node.disk) that this node's id is registered from, as of the published applied

@@ -17,6 +17,7 @@
 #include "runtime/guard/console.hpp"
 #include "runtime/net/loop.hpp"
 #include "runtime/network/host_network.hpp"
+#include "runtime/state/backup_view.hpp"
 #include "runtime/state/host_view.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/rights_view.hpp"
@@ -190,6 +191,16 @@ void node_state::show_own_disk() {
   facts_.registered_disk.store(there ? self->disk() : 0, std::memory_order_release);
 }
 
+void node_state::publish_backups() {
+  metrics_.set(state::count_backups(machine_.policies().tables()));
+  const auto known = facts_.backup_news.load();
+  if (!facts_.flags->is_leader()) {
+    if (known) facts_.backup_news.store(nullptr);
+  } else if (auto now = state::backup_view::of(machine_.policies()); !known || *known != now) {
+    facts_.backup_news.store(std::make_shared<const state::backup_view>(std::move(now)));
+  }
+}
+
 void node_state::publish_rights() {
   rights_stamp_ = machine_.rights_stamp();
   facts_.rights.store(std::make_shared<const state::rights_view>(machine_.for_doors()));
@@ -228,7 +239,7 @@ void node_state::tick() {
   // Who does not answer any more is in no entry of the log; among thousands that takes a while.
   if (ticks_++ % ticks_per_census == 0) {
     metrics_.set(state::count_nodes(*machine_.inventory(), look_around(facts_)));
-    metrics_.set(state::count_backups(machine_.policies().tables()));
+    publish_backups();
   }
   const auto now = moment();
   reader_.expire(now.now_ns);

@@ -70,6 +70,7 @@ class node_state final : public hosted<state_actor::base>,
   void follow_level();
   void publish();
   void publish_rights();
+  void publish_backups();
   void end_of_turn() noexcept override { reader_.end_turn(); }
 
   void tick();

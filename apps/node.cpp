@@ -394,11 +394,12 @@ start_result<void> node::start_metrics() {
   bindings_.push_back(registry_.bind<metrics::metric::status_rereads>(
       [this, as_double] { return as_double(flags_->rereads()); }));
   registry_.gauge<metrics::metric::wal_truncated>().set(disk_.truncated_bytes);
-  auto started = metrics::exposer::start(to_string(config_.metrics),
-                                         {.live = [this] { return liveness(); },
-                                          .metrics = [this] { return registry_.text(); },
-                                          .ready = [this] { return readiness_of(facts_, config_); },
-                                          .vms = [this] { return vm_page(config_, recorder_); }});
+  auto started = metrics::exposer::start(
+      to_string(config_.metrics),
+      {.live = [this] { return liveness(); },
+       .metrics = [this] { return registry_.text(); },
+       .ready = [this] { return readiness_of(facts_, config_); },
+       .vms = [this] { return vm_page(config_, recorder_, facts_.backup_news.load().get()); }});
   if (!started)
     return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
   exposer_ = std::move(*started);

@@ -11,6 +11,10 @@
 #include "runtime/net/transport.hpp"
 #include "runtime/routing/buffer_pool.hpp"
 
+namespace blixard::state {
+struct backup_view;
+}
+
 namespace blixard::apps {
 
 /// The bindings end when the vector is destroyed: before the transport and the pool.
@@ -24,7 +28,9 @@ namespace blixard::apps {
 
 /// The text of /metrics/vms, or why it is not shown. That address asks nobody for a name. So unless
 /// the node was told to, it shows VMs only to those who could have `vm list` without one.
+/// `of_backups` may be null.
 [[nodiscard]] tl::expected<std::string, std::string> vm_page(const node_config& config,
-                                                             const figures::recorder& recorder);
+                                                             const figures::recorder& recorder,
+                                                             const state::backup_view* of_backups);
 
 }  // namespace blixard::apps

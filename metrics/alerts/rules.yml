@@ -177,6 +177,26 @@ groups:
           description: >-
             A comparison of the copies of a disk has found it, and nothing was overwritten. `blixard event list` names
             the VM, and `blixard disk show` says what to do.
+      - alert: BlixardBackupsMissing
+        expr: >-
+          max by (cluster, state) (blixard_backup_vms{state="late"} or min_over_time(blixard_backup_vms{state="failing"}[150m])) > 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "the backups of {{ $value }} VM(s) are {{ $labels.state }}"
+          description: >-
+            `blixard policy list` names the VMs and says why. Once that is mended, `blixard policy run NAME` makes the
+            backups at once.
+      - alert: BlixardPolicyNeedsHelp
+        expr: >-
+          max by (cluster) (blixard_policies_troubled + blixard_backup_failed_tests) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "a policy needs help"
+          description: >-
+            It waits for its secrets, a backup has failed its test, or snapshots or the backups of the cluster's state
+            are late. `blixard policy list` says which.
       - alert: BlixardCertificateExpires
         expr: >-
           (blixard_net_tls_certificate_expires_timestamp_seconds > 0) - time() < 14 * 86400
@@ -233,3 +253,22 @@ groups:
           description: >-
             With one copy, the loss of that host loses the data. `blixard vm show NAME --tenant T` says which copy is
             behind, or that no node has room for one. Bring its node back, or free disk space on another one.
+      - alert: BlixardVmWithoutBackup
+        expr: >-
+          time() - min by (cluster, tenant, vm, policy) (min_over_time(blixard_vm_backup_missing_since_timestamp_seconds[5m]))
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has had no good backup by {{ $labels.policy }} for {{ $value | humanizeDuration }}"
+          description: >-
+            `blixard vm show NAME --tenant T` says why. Once that is mended, `blixard backup run NAME --tenant T` makes
+            a backup at once.
+      - alert: BlixardVmBackupFailsTest
+        expr: >-
+          max by (cluster, tenant, vm) (max_over_time(blixard_vm_backup_test_passed[5m])) == 0
+        labels: {severity: critical}
+        annotations:
+          summary: "VM {{ $labels.tenant }}/{{ $labels.vm }} has not come up from its backup"
+          description: >-
+            `blixard vm show NAME --tenant T` says what the test has found. If the guest has booted and only shows no
+            login prompt, give its policy another text with --expect.

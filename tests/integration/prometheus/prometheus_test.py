@@ -98,14 +98,15 @@ class Node:
 
 
 class ExamplePage(http.server.BaseHTTPRequestHandler):
-    """/metrics/vms of a node whose VM has what no process has: a guest, an agent, links, copies. A unit test
-    compares that file with what a node writes."""
+    """/metrics/vms of a node whose VM has what no process has: a guest, an agent, links, copies, backups. Unit
+    tests compare these files with what a node writes."""
 
     def do_GET(self):
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
         self.end_headers()
-        self.wfile.write((ROOT / "tests/unit/figures/page.txt").read_bytes())
+        for part in ("figures/page.txt", "consensus/backup_page.txt"):
+            self.wfile.write((ROOT / "tests/unit" / part).read_bytes())
 
     def log_message(self, *_):
         pass
@@ -255,7 +256,7 @@ class PrometheusTest(unittest.TestCase):
 
     def test_1_each_alert_about_a_vm_finds_the_one_that_is_in_trouble(self):
         conditions = re.findall(r"expr: >-\n +(.*\btenant, vm\b.*)", RULES.read_text())
-        self.assertEqual(len(conditions), 3)
+        self.assertEqual(len(conditions), 5)
         for condition in conditions:
             self.holds(f'({condition}) and on (tenant, vm) blixard_vm_running{{tenant="shop",vm="db"}}')
 

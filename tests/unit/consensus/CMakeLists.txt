@@ -2,3 +2,4 @@ blixard_test(consensus_test SOURCES duties_test.cpp electorate_test.cpp entry_pa
   replica_test.cpp ALONE entry_pace_test.cpp own_lease_test.cpp
   LINK blixard_consensus LABELS unit)
 blixard_test(consensus_policies_test SOURCES policies_test.cpp LINK blixard_consensus LABELS unit)
+target_compile_definitions(consensus_policies_test PRIVATE BLIXARD_SOURCES="${CMAKE_SOURCE_DIR}")

@@ -4,6 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <fstream>
+#include <iterator>
 #include <set>
 #include <string>
 #include <vector>
@@ -68,6 +70,18 @@ TEST(retention, a_time_without_backups_uses_up_no_rule) {
 TEST(retention, what_a_wrong_clock_has_dated_stays_and_pushes_nothing_out) {
   const std::vector<dated> all{{20370101, 9}, {0, 1}, {20270101, 2}, {20270102, 3}};
   EXPECT_THAT(kept_of(all, "last: 1", 20270102), ElementsAre(20370101, 0, 20270102));
+}
+
+TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
+  state::policy_table rules;
+  state::cover_table covers;
+  rules.put(from_text<pb::Policy>("name: 'nightly'"));
+  covers.put(from_text<pb::Cover>(
+      "key: 'nightly/1' policy: 'nightly' vm_id: 1 tenant: 'shop' vm: 'db' good_id: 1 "
+      "good_ms: 1700000000000 late_ms: 1 test { verdict: FAILED }"));
+  std::ifstream file{BLIXARD_SOURCES "/tests/unit/consensus/backup_page.txt"};
+  EXPECT_EQ((state::backup_view{rules.frozen(), covers.frozen()}.exposition()),
+            std::string(std::istreambuf_iterator<char>{file}, {}));
 }
 
 // ---------------------------------------------------------------- the state and its leader
