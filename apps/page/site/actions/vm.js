@@ -60,6 +60,8 @@ function freeDisks({ tenant }) {
     prose(` \`${create}\` makes a new one.`)]);
 }
 
+export const backUp = vm => about(vm, 'backup run', 'Back up by its policy', 'vm', { button: 'Back up' });
+
 export function takeSnapshot(vm) {
   const minute = new Date(now()).toISOString().slice(0, 16).replace('T', '-').replace(':', '');
   about(vm, 'snapshot create', 'Take a snapshot', 'vm', { values: { snapshot: `${vm.name}@${minute}` } });
@@ -90,7 +92,7 @@ export function moreFor(vm) {
     shell('Copy a file', 'vm copy', `FILE ${vm.name}:/tmp/`),
     { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
-    form('Back up by its policy', 'backup run'),
+    { title: 'Back up by its policy', note: 'backup run', run: () => backUp(vm) },
     form('List its backups', 'backup list'),
     shell('Back up', 'backup create', `${vm.name} ${vm.name}.qcow2`),
   ];

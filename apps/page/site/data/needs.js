@@ -13,7 +13,7 @@ const HOST_TROUBLE = {
 };
 
 /** @returns {{state: string, name: string, text: string, href: string}[]} the worst first */
-export function needs(vms, hosts) {
+export function needs(vms, hosts, policies) {
   const inState = state => together(vms.filter(vm => vmState(vm) === state), state, vmReason, state);
   return [
     ...hosts.flatMap(ofHost),
@@ -21,6 +21,7 @@ export function needs(vms, hosts) {
     ...inState('unwell'),
     ...inState('pending'),
     ...together(vms.filter(vm => copiesOut(vm).length), 'degraded', lackingCopies, 'degraded'),
+    ...policies.flatMap(ofPolicy),
   ];
 }
 
@@ -31,6 +32,27 @@ function ofHost({ name, state, member }) {
     HOST_TROUBLE[state] && { state, name, text: HOST_TROUBLE[state], href },
     ends && { state: 'expiring', name, text: `its certificate ends ${clock(ends * 1000)}`, href },
   ].filter(Boolean);
+}
+
+function ofPolicy({ name, do: does, lacks_secrets, counts, covers, cluster_state }) {
+  const href = link(['activity']);
+  if (lacks_secrets) {
+    return [{ state: 'locked', name, text: `the policy waits for \`policy set ${name} --secrets FILE\``, href }];
+  }
+  const line = (cover, what, to) => ({
+    state: ['late', 'failing'].includes(cover.state) ? cover.state : 'failed',
+    name: what,
+    text: `${does} by ${name}: ${cover.trouble || 'it has not run in time'}`,
+    href: to,
+  });
+  const lines = covers.map(cover => ({ cover, vm: { tenant: cover.tenant, name: cover.vm } }))
+    .map(({ cover, vm }) => line(cover, fullName(vm), vmLink(vm)));
+  const all = Math.max(lines.length, counts.late + counts.failing, counts.failed_tests);
+  const asOne = () => ({ ...lines[0], name: count(all, 'VM'), text: `${lines[0].name}, for one: ${lines[0].text}` });
+  return [
+    ...lines.length < TOGETHER_FROM ? lines : [asOne()],
+    ...['late', 'failing'].includes(cluster_state?.state) ? [line(cluster_state, 'the cluster', href)] : [],
+  ];
 }
 
 export const copiesOut = vm => vm.disks.flatMap(disk => disk.copies).filter(copy => copy.state === 'out');

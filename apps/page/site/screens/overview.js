@@ -23,7 +23,7 @@ export function overview() {
   const nodes = hosts();
   const events = asked('event list', { n: EVENTS_MAX }).value;
   const underWay = tasks()?.filter(task => !task.part_of) ?? [];
-  const open = needs(all, nodes);
+  const open = needs(all, nodes, asked('policy list').value?.policies ?? []);
   return {
     title: 'Overview',
     content: [

@@ -8,10 +8,12 @@ import { h } from '../lib/view.js';
 import { changeButton, changeMenu } from '../parts/buttons.js';
 import { card, labelLinks, mark, nothing, pairs } from '../parts/marks.js';
 import { prose } from '../parts/prose.js';
+import { backups } from './vm_backups.js';
 
 const RESTART = { always: 'always', 'on-failure': 'after a failure', never: 'never' };
 
-export const facts = vm => [moves(vm), settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)]];
+export const facts = vm =>
+  [moves(vm), settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)], backups(vm)];
 
 const sizeText = ({ vcpus, memory_bytes }) => `${count(vcpus, 'vCPU')}, ${size(memory_bytes)}`;
 const each = texts => texts.filter(Boolean).map(text => h('p', text));
