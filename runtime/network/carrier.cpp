@@ -116,6 +116,15 @@ bool has_empty_chain(const std::string& table) {
   return false;
 }
 
+/// They refer to the plan.
+std::vector<flow_judge> judges_of(const plan& wanted) {
+  const auto own = own_addresses();
+  std::vector<flow_judge> judges;
+  judges.reserve(wanted.sides.size());
+  for (const auto& w : wanted.sides) judges.emplace_back(w, own);
+  return judges;
+}
+
 }  // namespace
 
 tl::expected<carrier, error> carrier::take() {
@@ -442,16 +451,24 @@ void carrier::set_bridge_filter(const std::string& text) {
 /// Where packets go is decided by the first one, and who never pauses would go on sending to where
 /// a VM was, or as the host was while there were no walls.
 void carrier::forget_wrong_flows(const plan& wanted) {
-  const auto own = own_addresses();
-  std::vector<flow_judge> judges;
-  judges.reserve(wanted.sides.size());
-  for (const auto& w : wanted.sides) judges.emplace_back(w, own);
+  const auto judges = judges_of(wanted);
   const auto forgotten = forget_flows([&](const flow& f) {
     return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_right(f); });
   });
   if (forgotten != 0)
     tell(std::to_string(forgotten) + (forgotten == 1 ? " connection does" : " connections do") +
          " not match the current network rules: removed from this host's connection tracking");
+}
+
+void carrier::forget_flows_that_left(const plan& wanted) {
+  auto left = std::exchange(seated_, {});
+  for (const auto& side : wanted.sides)
+    for (const auto& [address, link] : side.seats) left.erase(*seated_.insert(address).first);
+  if (left.empty()) return;
+  const auto judges = judges_of(wanted);
+  (void)forget_flows([&](const flow& f) {
+    return std::ranges::any_of(judges, [&](const flow_judge& j) { return j.has_left(f, left); });
+  });
 }
 
 std::string carrier::carry_out(const plan& wanted, const host& here) {
@@ -488,6 +505,7 @@ void carrier::make_all(const plan& wanted, const host& here) {
   const bool has_moved = published_ != wanted.published;
   published_ = wanted.published;
   if (had_walls && has_moved) forget_wrong_flows(wanted);
+  forget_flows_that_left(wanted);
 }
 
 // ---------------------------------------------------------------- what is there

@@ -7,6 +7,7 @@
 #include <optional>
 #include <sstream>
 
+#include "messages/vm_arrival.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/network/kernel_settings.hpp"
 #include "runtime/network/links.hpp"
@@ -210,7 +211,7 @@ std::set<std::string> wanted_bridges(const picture& all, node_id self) {
   for (const auto& n : all.networks) known[n->name()] = n->bridge();
   std::set<std::string> out;
   all.each_vm([&](const pb::Vm& vm) {
-    if (node_id{vm.node()} != self) return;
+    if (node_id{vm.node()} != self && !comes_to(vm, self)) return;
     for (const auto& nic : vm.nics()) {
       const auto direct = state::bridge_itself(nic.network());
       out.insert(direct ? direct->bridge() : known[nic.network()]);

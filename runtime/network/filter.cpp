@@ -271,6 +271,8 @@ class table {
                                   ? ""
                                   : "    iifname \"bxt*\" ip daddr { " + gateways +
                                         " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
+    // What is masqueraded is forgotten when it takes another link, as it does if its VM moves here.
+    const std::string as_node = w_.self.empty() ? "masquerade\n" : "snat to " + w_.self + "\n";
     return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" + spare +
            asked + "    " + published + from_host +
            "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" + spare +
@@ -280,10 +282,11 @@ class table {
            "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
            (f_.is_6() ? ""
                       : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
-                        "    ip saddr 127.0.0.0/8 oifname @between masquerade\n") +
+                        "    ip saddr 127.0.0.0/8 oifname @between " +
+                            as_node) +
            f_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
-    ct status dnat oifname @between masquerade
-    ct status dnat IP saddr @inside oifname "bxt*" masquerade
+    ct status dnat oifname @between )" +
+                 as_node + R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
   }
 )");
   }

@@ -152,7 +152,8 @@ bool host_network::wait(occasion& out) {
   if (!hears_tables) until = std::min(until, next_tables_);
   if (!hears_rest) until = std::min(until, next_rest_);
   const auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(until - begin).count();
-  if (::poll(fds.data(), fds.size(), static_cast<int>(std::max<long>(wait_ms, 0))) > 0)
+  if (::poll(fds.data(), fds.size(), static_cast<int>(std::max<long>(wait_ms, 0))) > 0 &&
+      !is_urgent())
     ::poll(nullptr, 0, static_cast<int>(gather_for.count()));
   eventfd_t times = 0;
   (void)::eventfd_read(wake_.get(), &times);
@@ -163,6 +164,13 @@ bool host_network::wait(occasion& out) {
   out.heard = heard_;
   out.uplink_is_new = std::exchange(uplink_is_new_, false);
   return !stopping_;
+}
+
+bool host_network::is_urgent() {
+  std::unique_lock hold{mutex_};
+  const auto now = heard_;
+  hold.unlock();
+  return has_hand_over(picture_, now);
 }
 
 void host_network::attend_to(occasion&& o) {

@@ -58,6 +58,7 @@ class host_network {
 
   void run();
   [[nodiscard]] bool wait(occasion& out);
+  [[nodiscard]] bool is_urgent();
   void attend_to(occasion&& o);
   void tell_of_missing(const std::set<part>& missing, const news& told);
   void on_uplink(const std::string& trouble);

@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "messages/vm_arrival.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/hex.hpp"
@@ -23,6 +24,7 @@ std::string network_part(const state::vm_item* item) {
   const pb::Vm& vm = *item->vm;
   pb::Vm out;
   out.set_node(vm.node());
+  if (may_be_handed_over(vm)) out.set_move_to(vm.move_to());
   *out.mutable_nics() = vm.nics();
   auto& spec = *out.mutable_spec();
   spec.set_name(vm.spec().name());
@@ -185,20 +187,23 @@ class planner {
 
   void add_nic(const pb::Vm& vm, const pb::Nic& nic) {
     const bool runs_here = node_id{vm.node()} == here_.self;
+    // Of one that comes with its memory the link is there before it; what leads to it is not.
+    const bool has_link = runs_here || comes_to(vm, here_.self);
     const auto direct = state::bridge_itself(nic.network());
     const auto network = networks_.find(nic.network());
     if (!direct && network == networks_.end()) return;
     const auto& bridge = direct ? direct->bridge() : network->second->bridge();
     if (!bridge.empty()) {
       const auto number = direct ? 0 : network->second->vlan();
-      if (runs_here) add_bridged(vm, nic, {bridge, number});
+      if (has_link) add_bridged(vm, nic, {bridge, number});
       return;
     }
     if (!is_here(nic.network())) {
-      if (runs_here) add_idle(nic);
+      if (has_link) add_idle(nic);
       return;
     }
-    if (runs_here) return add_tap(vm, nic, *network->second);
+    if (has_link) add_tap(vm, nic, *network->second, runs_here);
+    if (runs_here) return;
     const auto peer = peers_.find(node_id{vm.node()});
     if (nic.address().empty() || peer == peers_.end()) return;
     const auto& [way, way6, addresses] = peer->second;
@@ -252,7 +257,7 @@ class planner {
                             .master = lan.bridge()});
   }
 
-  void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network) {
+  void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network, bool runs_here) {
     const auto tap = vm::tap_name(nic.mac());
     const auto set = set_tap(tap, vm);
     const auto plan = state::address_plan::of(network);
@@ -263,10 +268,10 @@ class planner {
                              hex_of(gateway_mac, ":") + " up",
                      .link = tap});
     add("2 " + tap, {.make = "address replace " + gateway + "/32 dev " + tap, .link = tap});
-    route(nic.address(), " dev " + tap, tap);
+    if (runs_here) route(nic.address(), " dev " + tap, tap);
     if (own6_.empty() || nic.address6().empty()) return;
     add("2 6 " + tap, {.make = "address replace fe80::1/64 dev " + tap + " nodad", .link = tap});
-    route(nic.address6(), " dev " + tap, tap);
+    if (runs_here) route(nic.address6(), " dev " + tap, tap);
   }
 
   const picture& all_;
@@ -294,6 +299,17 @@ step rule_for(const std::string& subnet) {
 plan plan_for(const picture& all, const host& here) {
   if (!all.nodes || all.networks.empty()) return {};
   return planner{all, here}.run();
+}
+
+bool has_hand_over(const state::host_view& before, const state::host_view& now) {
+  if (!before.nodes || !now.nodes) return false;
+  bool found = false;
+  state::vm_tree::compare(before.vms, now.vms, [&](const auto* was, const auto* is) {
+    found = was != nullptr && is != nullptr && may_be_handed_over(*was->vm) &&
+            is->vm->node() == was->vm->move_to();
+    return !found;
+  });
+  return found;
 }
 
 bool is_same_for_networks(const picture& a, const picture& b) {

@@ -69,4 +69,8 @@ struct plan {
                                             const std::set<std::string>& on_vlans,
                                             const host& here);
 
+/// A guest has gone to another node with its memory in between: its connections wait for the
+/// routes.
+[[nodiscard]] bool has_hand_over(const state::host_view& before, const state::host_view& now);
+
 }  // namespace blixard::network

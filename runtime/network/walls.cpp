@@ -51,8 +51,11 @@ class wall_builder {
     const auto plan = state::address_plan::of(n);
     if (!out_.is_6) out_.gateways.insert(to_text(plan->gateway()));
     if (n.name() != state::default_network) return;
-    for (const auto& [id, address] : node_addresses(*all_.nodes, *plan))
-      out_.nodes.insert(out_.is_6 ? beside(range6_, address) : to_text(address));
+    for (const auto& [id, address] : node_addresses(*all_.nodes, *plan)) {
+      const auto text = out_.is_6 ? beside(range6_, address) : to_text(address);
+      out_.nodes.insert(text);
+      if (id == here_.self) out_.self = text;
+    }
   }
 
   void add_host(const pb::Node& n) {
@@ -274,6 +277,15 @@ bool flow_judge::is_right(const flow& f) const {
                   : is_in(natted_, f.from);
   if (needs_address && f.answers_to == f.from) return false;
   return seat == by_.groups.end() || is_let_in(f, to);
+}
+
+bool flow_judge::has_left(const flow& f, const std::set<std::string>& addresses) const {
+  if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_led()) return false;
+  const auto leaves_nobody = [&](const std::string& one, const std::string& other) {
+    return addresses.contains(text_of(one)) && !is_own(other) &&
+           !by_.seats.contains(text_of(other));
+  };
+  return leaves_nobody(f.from, f.to) || leaves_nobody(f.to, f.from);
 }
 
 /// As the chain `to_guest` has it.

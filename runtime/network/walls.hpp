@@ -37,6 +37,7 @@ struct walls {
   std::set<std::string> inside, natted;      // ranges of the networks that are on this host
   std::set<std::string> gateways;            // which VMs ask for names
   std::set<std::string> nodes;               // in the VMs' network
+  std::string self;                          // this one of them; empty: it has no address there
   std::set<std::string> hosts;               // on the LAN of the hosts
   std::set<door> members;                    // where the cluster itself listens
   std::map<std::string, std::string> seats;  // of VMs here: their links, by address
@@ -57,6 +58,9 @@ class flow_judge {
   /// `own`: addresses of the host itself, as in packets.
   flow_judge(const walls& by, std::set<std::string> own);
   [[nodiscard]] bool is_right(const flow& f) const;
+  /// It is of one of these VMs, which have left, and does not pass this host any more. If the VM
+  /// came back, its packets would not fit what the host remembers.
+  [[nodiscard]] bool has_left(const flow& f, const std::set<std::string>& addresses) const;
 
  private:
   /// A range of addresses: what they begin with.

@@ -93,6 +93,50 @@ TEST_F(host_plan, each_vm_has_a_route_to_where_it_is) {
   EXPECT_TRUE(on(2).taps.empty());
 }
 
+TEST_F(host_plan, a_vm_that_comes_live_has_its_link_first_and_its_route_with_the_hand_over) {
+  create("web", 1);
+  const auto changed = [](picture from, const auto& change) {
+    auto item = *from.vms.find(vm_id{1});
+    auto vm = std::make_shared<pb::Vm>(*item.vm);
+    change(*vm);
+    item.vm = vm;
+    from.vms.put(item);
+    return from;
+  };
+  const auto coming = changed(all(), [](pb::Vm& vm) {
+    vm.set_move_to(2);
+    vm.mutable_moving()->set_live(true);
+  });
+  const auto there = changed(all(), [](pb::Vm& vm) { vm.set_node(2); });
+  const auto before = plan_for(coming, {.self = node_id{2}, .address = "10.99.0.2"});
+  EXPECT_THAT(before.taps, ::testing::ElementsAre("bxt0a4d0002"));
+  EXPECT_EQ(before.steps.at("4 10.77.0.2").make, route_to(2, "10.77.0.2"));
+  EXPECT_FALSE(is_same_for_networks(all(), coming));
+  EXPECT_TRUE(has_hand_over(coming, there));
+  EXPECT_FALSE(has_hand_over(all(), coming));
+  EXPECT_FALSE(has_hand_over(all(), there)) << "nobody waits for a cold move";
+}
+
+TEST_F(host_plan, a_host_forgets_the_connections_that_have_left_with_a_vm) {
+  create("web", 2);  // it was on node 1
+  create("db", 1);
+  create("far", 3);
+  const auto plan = on(1);
+  const std::string own{"\x0a\x4d\xff\x01"}, net{"\x0a\x4d\x00", 3};
+  const flow_judge judge{plan.sides[0], {own}};
+  const auto has_left = [&](const std::string& from, const std::string& to, const std::string& by) {
+    return judge.has_left({.from = from, .to = to, .answers_from = by, .answers_to = from},
+                          {"10.77.0.2"});
+  };
+  const auto web = net + '\2', db = net + '\3', far = net + '\4';
+  EXPECT_TRUE(has_left(web, far, far));
+  EXPECT_TRUE(has_left(far, web, web));
+  EXPECT_FALSE(has_left(db, web, web));
+  EXPECT_FALSE(has_left(own, web, web));
+  EXPECT_FALSE(has_left(far, own, web)) << "by a published port";
+  EXPECT_THAT(plan.filter, HasSubstr("ct status dnat oifname @between snat to 10.77.255.1\n"));
+}
+
 TEST_F(host_plan, what_goes_to_a_node_with_a_key_is_encrypted) {
   const std::string key(32, 'k');
   auto second = fixture::node_of(2);
