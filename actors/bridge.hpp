@@ -16,8 +16,8 @@ namespace blixard::actors {
 
 class bridge final : public net::transport_handler {
  public:
-  /// `on_disk`: gets connections on which other nodes write copies of disks.
-  using disk_writer = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
+  /// `on_disk`: gets connections on which other nodes write copies of disks, or send memory.
+  using disk_writer = std::function<void(node_id, net::channel, std::unique_ptr<net::byte_stream>)>;
   /// `on_end`: this node's cluster has ended, and why.
   using end_fn = std::function<void(const std::string&)>;
   /// `on_void`: the connections that `on_disk` got from that node are to end.
@@ -33,7 +33,7 @@ class bridge final : public net::transport_handler {
     post(to_.router, inbound{from.id, from.node, {frames.begin(), frames.end()}, from.shown});
   }
   void on_stream(const net::connection_info& c, std::unique_ptr<net::byte_stream> s) override {
-    if (on_disk_) on_disk_(c.node, std::move(s));
+    if (on_disk_) on_disk_(c.node, c.chan, std::move(s));
   }
   void on_streams_void(node_id peer) override {
     if (on_void_) on_void_(peer);

@@ -4,6 +4,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/limits.hpp"
+#include "messages/vm_arrival.hpp"
 #include "messages/vm_copies.hpp"
 #include "runtime/state/machine.hpp"
 
@@ -17,7 +18,7 @@ constexpr std::size_t disks_at_once = 1'000;
 consensus::vm_update copies_here(const state::machine& m, node_id self) {
   consensus::vm_update out;
   for (auto& vm : m.vms_after(vm_id{}, limits::vms_max))
-    if (vm->node() != self.value() && copy_on(*vm, self) != nullptr) {
+    if (vm->node() != self.value() && (copy_on(*vm, self) != nullptr || comes_to(*vm, self))) {
       const auto id = vm->id();
       out.list.push_back({std::move(vm), id, false});
     }

@@ -10,6 +10,7 @@
 #include "actors/vital.hpp"
 #include "messages/cluster.pb.h"
 #include "messages/uuid.hpp"
+#include "messages/vm_arrival.hpp"
 #include "messages/vm_copies.hpp"
 #include "runtime/copies/entries.hpp"
 #include "runtime/net/loop.hpp"
@@ -102,17 +103,23 @@ vm_manager::behavior_type vm_manager::make_behavior() {
 
 // ---------------------------------------------------------------- desired state
 
-/// With where its disks' copies are.
+/// With where its disks' copies are, and where it goes. One that is another node's is to come here.
 void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
+  const vm_id id{vm->id()};
+  std::vector<std::uint64_t> others;
+  if (is_copied(*vm))
+    for (const auto& copy : vm->disks(0).copies()) others.push_back(copy.node());
+  if (vm->move_to() != 0) others.push_back(vm->move_to());
   copies::node_addresses where;
-  copied_.erase(vm_id{vm->id()});
-  if (is_copied(*vm)) {
-    copied_[vm_id{vm->id()}] = vm;
-    for (const auto& copy : vm->disks(0).copies())
-      if (const auto* n = nodes_ ? nodes_->find(node_id{copy.node()}) : nullptr)
-        where[n->id] = n->facts->address();
-  }
-  supervisor_.set_desired(vm, std::move(where));
+  for (const auto node : others)
+    if (const auto* n = nodes_ ? nodes_->find(node_id{node}) : nullptr)
+      where[n->id] = n->facts->address();
+  copied_.erase(id);
+  if (!others.empty()) copied_[id] = vm;
+  if (assigned_.contains(id))
+    supervisor_.set_desired(vm, std::move(where));
+  else
+    supervisor_.expect(id, vm, std::move(where));
 }
 
 /// A node may have moved to another address: guards have to find it.
@@ -145,10 +152,17 @@ void vm_manager::update(const vm_update& u) {
       assigned_.insert(id);
       operations_.wanted(*one.vm, false, net::monotonic_ns());
       want(one.vm);
-    } else if (copied_.erase(id); assigned_.erase(id) != 0) {
+      continue;
+    }
+    const bool was_known = copied_.erase(id) != 0;
+    if (assigned_.erase(id) != 0) {
       supervisor_.forget(id);
       unacknowledged_.erase(id);
     }
+    if (one.vm && comes_to(*one.vm, facts_.self))
+      want(one.vm);
+    else if (was_known)
+      supervisor_.expect(id, nullptr);
   }
   if (u.node) take_removals(*(node_ = u.node));
 }

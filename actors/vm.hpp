@@ -73,7 +73,7 @@ class vm_manager final : public vm_actor::base {
   consensus::own_lease own_;
   std::set<vm_id> assigned_;
   std::map<vm_id, std::shared_ptr<const pb::Vm>>
-      copied_;                                     // of these, whose disks are elsewhere, too
+      copied_;  // of these and of those that come: who needs addresses
   std::shared_ptr<const state::inventory> nodes_;  // null: not heard of yet
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> unacknowledged_;
   std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> in_flight_;

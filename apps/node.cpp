@@ -49,6 +49,7 @@
 #include "apps/node_self.hpp"
 #include "apps/node_stop.hpp"
 #include "apps/node_tls.hpp"
+#include "apps/node_vms.hpp"
 #include "apps/succession.hpp"
 #include "apps/version.hpp"
 #include "apps/whereabouts.hpp"
@@ -68,6 +69,7 @@
 #include "runtime/shell/shell.hpp"
 #include "runtime/state/founding.hpp"
 #include "runtime/vm/host.hpp"
+#include "runtime/vm/memory_channel.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -174,21 +176,28 @@ class node {
       disks::receiver::settings{.data_dir = config_.data_dir,
                                 .note = [](const std::string& line) { spdlog::info("{}", line); }}};
   actors::bridge bridge_{links_,
-                         [this](node_id from, std::unique_ptr<net::byte_stream> stream) {
-                           // Nobody else has copies of disks to write; dropped, it is closed.
-                           if (io_->is_member(from)) receiver_.serve(from, std::move(stream));
+                         [this](node_id from, net::channel what, auto stream) {
+                           // Nobody else has disks or memory to send; dropped, it is closed.
+                           if (!io_->is_member(from)) return;
+                           if (what == net::channel::disk)
+                             return receiver_.serve(from, std::move(stream));
+                           memory_->serve(from, std::move(stream));
                          },
                          [](const std::string& why) {
                            // Its VMs run until its lease ends, which nobody renews.
                            fatal(static_cast<int>(exit_code::foreign_data), why);
                          },
-                         [this](node_id writer) { receiver_.end_those_of(writer); }};
+                         [this](node_id writer) {
+                           receiver_.end_those_of(writer);
+                           memory_->end_those_of(writer);
+                         }};
   std::unique_ptr<net::transport> io_;
   std::vector<metrics::registry::binding> bindings_;
   figures::recorder recorder_{config_.data_dir};
   std::unique_ptr<metrics::exposer> exposer_;
   node_network network_;
   std::unique_ptr<disks::resting_copies> resting_;
+  std::unique_ptr<vm::memory_channel> memory_;
   std::unique_ptr<vm::supervisor> supervisor_;
   std::unique_ptr<images::stock> images_;  // makes disks for the supervisor
   std::unique_ptr<backups::service> backups_;
@@ -305,12 +314,8 @@ start_result<void> node::join_if_needed() {
 start_result<void> node::start_vms() {
   if (auto made = disk_.files->make_dir(config_.data_dir + "/vms"); !made)
     return tl::unexpected(start_error{storage::exit_code(made.error().code), made.error().message});
-  vm::supervisor_options options;
-  options.data_dir = config_.data_dir;
-  options.backends = offered_backends(config_);
+  auto options = vm_options(config_, links_);
   options.open_files = descriptors_;
-  options.guest_kernel = config_.guest_kernel;
-  options.guest_initrd = config_.guest_initrd;
   const auto http_port = http_ ? http_->address().port() : std::uint16_t{0};
   network_ =
       open_network(config_, advertise_, {bound_.port(), config_.metrics.port, http_port}, space_);
@@ -318,15 +323,6 @@ start_result<void> node::start_vms() {
   recorder_.start();
   options.link_mtu = network_.link_mtu;
   options.network_space = network_.space;
-  options.on_report = [this](const pb::VmReport_One& r) {
-    caf::anon_send(links_.vm, actors::vm_observed{std::make_shared<const pb::VmReport_One>(r)});
-  };
-  const auto absolute = [](const std::string& path) {
-    return path.empty() ? path : std::filesystem::absolute(path).string();
-  };
-  options.copied.node = config_.id.value();
-  options.copied.tls = {absolute(config_.tls.ca), absolute(config_.tls.cert),
-                        absolute(config_.tls.key)};
   resting_ = std::make_unique<disks::resting_copies>(disks::resting_copies::settings{
       .data_dir = config_.data_dir,
       .self = config_.id,
@@ -338,18 +334,15 @@ start_result<void> node::start_vms() {
           },
       .note = [](const std::string& line) { spdlog::info("{}", line); }});
   facts_.resting = resting_.get();
+  memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
+      config_.id, tls_, [this](auto asked) { supervisor_->take_question(std::move(asked)); }});
+  options.memory = memory_.get();
   options.claim_disk = [this](const std::string& disk) {
     resting_->release(disk);
     return receiver_.release(disk);
   };
   options.make_disks = [this](auto disks, auto tell) {
     images_->make_disks(std::move(disks), std::move(tell));
-  };
-  options.on_wish = [this](vm_id vm, const copies::wish& w) {
-    caf::anon_send(links_.vm, actors::copies_wished{vm, w});
-  };
-  options.on_log = [](const char* level, const std::string& line) {
-    spdlog::log(spdlog::level::from_str(level), "{}", line);
   };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
   images_ = make_stock(config_, tls_, links_, snapshot, options.on_log);
@@ -567,6 +560,7 @@ void node::stop() {
   if (http_) http_->stop();
   backups_->stop();
   supervisor_->stop();
+  memory_->stop();
   resting_->stop();
   images_->stop();
   loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });

@@ -58,7 +58,8 @@ entry_subject subject_of(const pb::Command& c) {
 }
 
 entry_subject subject_of(const pb::VmReport::One& one) {
-  return {key_of(pb::Command::kVmReport, one.vm(), one.generation()), entry_pace::usual_ns};
+  return {key_of(pb::Command::kVmReport, one.vm(), one.generation(), one.move().has_failed()),
+          entry_pace::usual_ns};
 }
 
 entry_pace::record& entry_pace::find(const std::string& name, std::uint64_t now_ns) {

@@ -103,11 +103,7 @@ void link::greet() {
   h.node = who_.self;
   h.expected_node = to_;
   h.level = limits::level;
-  const auto frame = net::encode_hello(h);
-  const auto header = encode(frame->header());
-  std::string bytes(reinterpret_cast<const char*>(header.data()), header.size());
-  bytes += frame->body().text();
-  stream_->send_bytes(slice::copy_of(bytes));
+  stream_->send_bytes(slice::copy_of(net::bytes_of_hello(h)));
   state_ = state::greeting;
 }
 

@@ -52,6 +52,11 @@ constexpr console_limits error_limits{.file_bytes = 64 * limits::KiB, .files = 2
 
 constexpr std::size_t last_lines = 100;  // of the console, in which a kernel says why it panicked
 
+/// A guest that comes from another node gets them when that has let go of its disks.
+unsigned inherited_locks(const launch_plan& plan) {
+  return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.folders.size());
+}
+
 struct channel {
   unique_fd read;
   unique_fd write;
@@ -84,7 +89,7 @@ tl::expected<void, error> guard::prepare() {
   listen_ = duplicate(listen_fd);
   lock_ = duplicate(lock_fd);
   if (!listen_ || !lock_) return tl::unexpected(system_error("fds 3 and 4 are needed"));
-  for (std::size_t i = 0; i < plan_.copied.folders.size(); ++i) {
+  for (unsigned i = 0; i < inherited_locks(plan_); ++i) {
     const int inherited = lock_fd + 1 + static_cast<int>(i);
     disk_locks_.push_back(duplicate(inherited));
     if (!disk_locks_.back()) return tl::unexpected(system_error("a copied disk needs its lock"));
@@ -139,6 +144,7 @@ tl::expected<std::string, error> guard::prepare_place() {
   if (monitor_) {
     fitter_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
+    move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
     state_.halted = plan_.incoming;
   }
   if (!plan_.copied.folders.empty()) {
@@ -186,7 +192,8 @@ bool guard::start() {
     return false;
   }
   (void)lease_.look();
-  console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")");
+  console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
+                 (plan_.arrives_as != 0 ? ", which comes from another node with its memory" : ""));
   child_files files{input->read.get(),
                     output->write.get(),
                     is_qemu() ? errors->write.get() : output->write.get(),
@@ -254,13 +261,17 @@ void guard::on_monitor() {
   const auto events = monitor_->read();
   fitter_->hear(events);
   memory_->hear(events);
+  move_->hear(events, guest_ms());
   if (disks_) disks_->look_at(*monitor_);
 }
 
 void guard::on_memory() {
-  if (!memory_->tick(guest_ms())) return;
+  const bool has_news = memory_->tick(guest_ms());
+  if (!has_news && move_->is_idle()) return;
+  if (!killed_by_ && !move_->work(guest_ms()))
+    kill_vm(ended_by::command, "its memory is out of date");
   state_.halted = is_halted();
-  publish(false);
+  if (encode(state_) + "\n" != published_) publish(false);
 }
 
 /// Said for as long as the guard may keep the guest from running, so that nobody takes it for
@@ -360,6 +371,11 @@ void guard::on_signal() {
 void guard::begin_stop(int signal) {
   if (state_.stopping || killed_by_) return;
   state_.stopping = true;
+  if (move_) move_->give_up("its host shuts down", guest_ms());
+  if (state_.is_arriving) {
+    stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
+    return kill_vm(ended_by::command, "its host shut down before it went on here");
+  }
   if (frozen_) {
     stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
     return kill_vm(ended_by::lease, "its host shut down while it was cut off from the cluster");
@@ -415,8 +431,9 @@ void guard::on_stop_timer() {
 int guard::wait_ms() const {
   const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
   auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
-  if (const auto due = memory_ && !frozen_ ? memory_->deadline() : std::nullopt)
-    next = std::min(next, *due + stood_ms_);
+  if (memory_ && !frozen_ && !killed_by_)
+    for (const auto due : {memory_->deadline(), move_->deadline()})
+      if (due) next = std::min(next, *due + stood_ms_);
   if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
   if (next == UINT64_MAX) return -1;
   const std::uint64_t now = now_ms();
@@ -518,8 +535,7 @@ int guard_main(int argc, char** argv) {
     complain(plan.error().message);
     return EXIT_FAILURE;
   }
-  const auto disks = static_cast<unsigned>(plan->copied.folders.size());
-  ::syscall(SYS_close_range, lock_fd + 1 + disks, ~0U, 0);
+  ::syscall(SYS_close_range, lock_fd + 1 + inherited_locks(*plan), ~0U, 0);
   return guard{std::move(*plan), use_lease}.run();
 }
 

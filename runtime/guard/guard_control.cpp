@@ -1,3 +1,4 @@
+// What the supervisor says to a guard, and hears of it (guard_impl.hpp).
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "runtime/base/system.hpp"
+#include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/files.hpp"
 #include "runtime/guard/guard_impl.hpp"
 
@@ -48,10 +50,18 @@ void guard::on_control(int fd) {
   if (n <= 0 || input.size() > command_max_bytes) controls_.erase(found);
 }
 
+void guard::decide(std::string_view json) {
+  const auto decision = decode_decision(json);
+  if (!decision) return complain("decide: " + decision.error().message);
+  if (disks_) disks_->decide(*decision);
+  if (move_) move_->decide(decision->vm, guest_ms());
+}
+
 void guard::on_disks() {
   const auto before = encode(state_);
   const bool was_halted = state_.halted;
   disks_->hear(state_);
+  if (move_ && !child_ended_) move_->show();
   state_.halted = is_halted();
   const bool goes_on = was_halted && !state_.halted;
   if (goes_on) disks_->command(*monitor_);
@@ -64,7 +74,7 @@ void guard::on_disks() {
 /// decide, by way of a supervisor; where there is none, the next start compares them.
 void guard::close_disks() {
   if (!disks_) return;
-  if (frozen_) return disks_.reset();  // by now others decide
+  if (frozen_ || !disks_->has_locks()) return disks_.reset();  // by now others decide
   disks_->qemu_ended();
   const std::uint64_t until =
       now_ms() + disks_close_ms + std::uint64_t{plan_.copied.lag_seconds} * 1'000;
@@ -92,11 +102,11 @@ void guard::pause_process(bool pause) {
 }
 
 void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
-  constexpr std::string_view decide = "decide ";
+  constexpr std::string_view decided = "decide ";
   constexpr std::string_view fit = "disks ";
   constexpr std::string_view unplug = "unplug ";
-  if (command.starts_with(decide)) {
-    if (disks_) disks_->decide(command.substr(decide.size()));
+  if (command.starts_with(decided)) {
+    decide(command.substr(decided.size()));
   } else if (child_ended_) {
     return;  // its pid may be another process's by now
   } else if (command.starts_with(fit)) {
@@ -108,7 +118,7 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
   } else if (command == "close") {
     if (disks_) disks_->close();
   } else if (command == "kill") {
-    kill_vm(ended_by::command, "");
+    kill_vm(ended_by::command, state_.is_leaving ? "it has left this node" : "");
   } else if (command == "term") {
     ask_to_stop();
   } else if (command == "stop" || command == "cont") {
@@ -119,13 +129,13 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
             : monitor_->let_go(guard_monitor::cause::person);
     else
       pause_process(pause);
-  } else {
+  } else if (!move_ || !move_->obey(command, files, guest_ms())) {
     complain("unknown command");
   }
 }
 
 void guard::publish(bool durable) {
-  const std::string text = encode(state_) + "\n";
+  const std::string& text = published_ = encode(state_) + "\n";
   if (auto written = write_file(name_of::state, text, durable); !written) {
     complain(written.error().message);
     // How the VM ended must not be lost with a full disk: it would be started again.

@@ -30,6 +30,7 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
                                                                      std::vector<unique_fd> locks) {
   std::vector<disk> all;
   std::vector<unique_fd> remote;
+  locks.resize(plan.folders.size());
   for (std::size_t i = 0; i < plan.folders.size(); ++i) {
     auto pair = disks::make_nbd_pair();
     if (!pair) return tl::unexpected(pair.error());
@@ -52,6 +53,7 @@ tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copie
     out->locks_.push_back(std::move(d.lock));
     s.disks.push_back({std::move(d.folder), std::move(d.socket), d.unstamped});
   }
+  s.closed = !out->has_locks();
   s.self = node_id{how.node};
   s.cluster = cluster_id{how.cluster};
   s.tls = how.tls;
@@ -90,12 +92,18 @@ void guard_disks::reopen(std::vector<disk> disks) {
   relay_->reopen(std::move(all));
 }
 
-void guard_disks::decide(std::string_view json) {
-  auto decision = decode_decision(json);
-  if (decision)
-    relay_->decide(std::move(*decision));
-  else
-    std::fprintf(stderr, "guard: decide: %s\n", decision.error().message.c_str());
+void guard_disks::release_locks() {
+  for (auto& lock : locks_) ::flock(std::exchange(lock, {}).get(), LOCK_UN);
+}
+
+void guard_disks::open_again(std::vector<unique_fd> locks) {
+  locks.resize(folders_.size());
+  std::vector<disk> all;
+  all.reserve(locks.size());
+  for (std::size_t i = 0; i < locks.size(); ++i)
+    all.push_back({folders_[i], {}, std::move(locks[i])});
+  reopen(std::move(all));
+  relay_->decide(decided_);
 }
 
 void guard_disks::hear(guard_state& state) {

@@ -11,8 +11,8 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <tl/expected.hpp>
+#include <utility>
 #include <vector>
 
 #include "messages/errc.hpp"
@@ -30,7 +30,8 @@ class guard_disks {
     unique_fd lock;    // of the folder
     bool unstamped = false;
   };
-  /// `locks`: of the disks' folders. Errors: a file, certificate or socket that cannot be used.
+  /// `locks`: of the disks' folders; none: it begins closed.
+  /// Errors: a file, certificate or socket that cannot be used.
   [[nodiscard]] static tl::expected<std::unique_ptr<guard_disks>, error> start(
       const copied_disks& plan, std::vector<unique_fd> locks);
   /// For a guest that runs, and had none.
@@ -50,11 +51,18 @@ class guard_disks {
   /// These it has from here on; of those that it had before folders are enough. What it has no more
   /// may be written to by others.
   void reopen(std::vector<disk> disks);
+  /// Once it is closed: another node may write to the copies here.
+  void release_locks();
+  [[nodiscard]] bool has_locks() const noexcept { return static_cast<bool>(locks_.front()); }
+  /// reopen() with the disks that it has. `locks`: none where it has them still.
+  void open_again(std::vector<unique_fd> locks);
+  /// As relay_thread has it.
+  void spare_guest(bool spared) { relay_->spare_guest(spared); }
   /// Its guest may write to them.
   [[nodiscard]] bool lets_run() const noexcept { return should_ == guest::runs; }
 
   /// What the cluster has decided, as the supervisor says it.
-  void decide(std::string_view json);
+  void decide(copies::decision d) { relay_->decide(decided_ = std::move(d)); }
   /// To be polled for reading.
   [[nodiscard]] int fd() const noexcept { return relay_->news_fd(); }
   /// Takes what the relay says into `state`. To be published before command().
@@ -75,6 +83,7 @@ class guard_disks {
   std::vector<std::string> folders_;
   std::vector<unique_fd> locks_;  // of these
   std::unique_ptr<disks::relay_thread> relay_;
+  copies::decision decided_;  // last
   guest should_ = guest::waits;
   guest told_ = guest::waits;  // what QEMU was told last
   std::uint32_t standstill_ = 0;

@@ -17,6 +17,7 @@
 #include "runtime/guard/disk_fitter.hpp"
 #include "runtime/guard/freezer.hpp"
 #include "runtime/guard/guard_disks.hpp"
+#include "runtime/guard/guard_move.hpp"
 #include "runtime/guard/lease_watch.hpp"
 #include "runtime/guard/memory_stream.hpp"
 #include "runtime/guard/monitor.hpp"
@@ -61,6 +62,7 @@ class guard {
   void on_control(int fd);
   void on_monitor();
   void on_memory();
+  void decide(std::string_view json);
   void on_disks();
   [[nodiscard]] bool is_halted() const;
   void close_disks();
@@ -100,9 +102,11 @@ class guard {
   std::unique_ptr<guard_disks> disks_;    // null: none of them has copies elsewhere
   std::optional<disk_fitter> fitter_;     // where there is a monitor
   std::optional<memory_stream> memory_;   // the same
+  std::optional<guard_move> move_;        // the same
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;
+  std::string published_;        // last
   bool frozen_ = false;          // nothing of the VM runs; state_.frozen: or will in a moment
   std::uint64_t frozen_ms_ = 0;  // since when
   std::uint64_t stood_ms_ = 0;   // all the time that it was, which no deadline of the guest counts

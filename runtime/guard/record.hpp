@@ -97,7 +97,7 @@ struct launch_plan {
   /// Of one that comes from another node: the try, by the VM's generation. Its guard starts without
   /// the locks of its disks.
   std::uint64_t arrives_as = 0;
-  std::uint64_t node = 0;  // this one
+  std::uint64_t node = 0;  // qemu: this one; 0: its guard knows nothing of moves
 };
 
 /// Where QEMU finds its end of the guard's monitor, a pair of sockets that exists before QEMU does.

@@ -60,6 +60,13 @@ frame_ptr encode_hello(const hello& h) {
   return frame::make(header, slice::copy_of(m.SerializeAsString()));
 }
 
+std::string bytes_of_hello(const hello& h) {
+  const auto frame = encode_hello(h);
+  const auto header = encode(frame->header());
+  std::string bytes(reinterpret_cast<const char*>(header.data()), header.size());
+  return bytes += frame->body().text();
+}
+
 std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
   pb::Hello m;
   if (bytes.size() > hello_max_bytes ||

@@ -38,6 +38,8 @@ struct hello {
 
 /// A frame of kind hello, class critical.
 [[nodiscard]] frame_ptr encode_hello(const hello& h);
+/// The same with its header, for a stream that has no frames.
+[[nodiscard]] std::string bytes_of_hello(const hello& h);
 /// Nothing if the bytes are not a pb::Hello with values this version knows.
 [[nodiscard]] std::optional<hello> decode_hello(std::span<const std::byte> bytes);
 

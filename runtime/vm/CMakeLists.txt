@@ -4,7 +4,9 @@ blixard_library(vm
     part_start.cpp qemu.cpp qemu_shape.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
     guest_figures.cpp part_figures.cpp
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
+    memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp
   TOGETHER
+    "move_question.cpp part_arrival.cpp part_departure.cpp"
     "guest_figures.cpp part_figures.cpp"
     "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"
     "agent.cpp firmware.cpp host_stop.cpp image.cpp last_run.cpp vm_record.cpp"

@@ -286,6 +286,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   leave_room(r, r.accelerator == "kvm" ? host_address_bits() : emulated_address_bits);
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);
   plan.network_space = context.network_space;
+  plan.node = context.copied.node;
   if (context.incoming != nullptr)
     if (auto same = take_shape(r, *context.incoming); !same) return same;
   auto argv = qemu_argv(r);
@@ -395,7 +396,6 @@ tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_co
   const pb::Vm vm = context.incoming != nullptr ? as_it_runs_here(wanted) : as_it_starts(wanted);
   launch_plan plan;
   plan.vm = vm.id();
-  plan.node = context.copied.node;
   plan.generation = vm.generation();
   plan.restarts = vm.restarts();
   plan.set_index = plan.started_index = vm.set_index();

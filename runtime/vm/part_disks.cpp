@@ -62,6 +62,7 @@ bool disk_changes::is_possible() {
       vm_.life.now() == condition::stopping && (vm_.state.closed || step_ == step::close);
   if (!vm_.wanted || !guard_.is_there() || !vm_.is_qemu() || !(vm_.is_up() || is_halfway))
     return false;
+  if (vm_.is_leaving || vm_.state.is_leaving) return false;  // that closes them, too
   if (!vm_.state.plugs) {
     if (is_to_change(*vm_.wanted))
       reason_ =

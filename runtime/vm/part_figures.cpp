@@ -26,7 +26,7 @@ vm_figures::~vm_figures() {
 }
 
 void vm_figures::settle() {
-  if (recorder_ == nullptr || !vm_.wanted) return;
+  if (recorder_ == nullptr || !vm_.wanted || !vm_.life.has_desire()) return;
   track();
   if (!agent_.guest_runs())
     memory_ms_ = files_ms_ = std::nullopt;

@@ -98,7 +98,7 @@ bool guard_line::say(const std::string& word, std::span<const int> files) {
 }
 
 void guard_line::tell_decision() {
-  if (!vm_.is_copying() || !control_ || !vm_.wanted) return;
+  if (!(vm_.is_copying() || vm_.plan.node != 0) || !control_ || !vm_.wanted) return;
   auto decision = encode(copies::decision_of(*vm_.wanted, vm_.where));
   if (decision == told_decision_) return;
   told_decision_ = std::move(decision);
@@ -205,6 +205,7 @@ void guard_line::conclude() {
   wish_ms_.reset();
   process_.reset();
   pid_ = 0;
+  const bool has_run = !vm_.is_arriving;
   for (auto* part : vm_.parts) part->ended();
   const exit_info info = how_it_ended(vm_.directory, vm_.plan.backend);
   if (info.by == ended_by::lease) vm_.environment.count(vm_environment::happening::lease_kill);
@@ -213,7 +214,8 @@ void guard_line::conclude() {
   vm_.state.pid = 0;
   vm_.state.wish.clear();
   vm_.state.copies.clear();
-  vm_.life.exited(info, vm_.now_ms);
+  vm_.state.is_leaving = vm_.state.wants_locks = false;
+  if (has_run) vm_.life.exited(info, vm_.now_ms);
 }
 
 void guard_line::clear_stragglers() {

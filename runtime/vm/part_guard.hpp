@@ -28,7 +28,7 @@ class guard_line final : public vm_part {
   void say(const std::string& word);
   /// With descriptors, all or nothing. False: it does not take it now.
   [[nodiscard]] bool say(const std::string& word, std::span<const int> files);
-  /// What the cluster has decided about the copies of the VM's disks; once to each guard.
+  /// What the cluster has decided about the VM and the copies of its disks; once to each guard.
   void tell_decision();
   /// The same to a guard that has got other disks.
   void tell_decision_anew();

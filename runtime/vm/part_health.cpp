@@ -21,7 +21,9 @@ pb::Health vm_health::first_verdict() const {
   // An earlier process of this node has seen this very run.
   const bool is_known = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.pid != 0 &&
                         vm_.wanted->pid() == vm_.state.pid;
-  return is_known ? pb::HEALTH_WELL : pb::HEALTH_STARTING;
+  // So has the node that it comes from.
+  const bool has_come = vm_.wanted->health() == pb::HEALTH_WELL && vm_.state.still_ms;
+  return is_known || has_come ? pb::HEALTH_WELL : pb::HEALTH_STARTING;
 }
 
 void vm_health::settle() {

@@ -8,6 +8,7 @@ namespace blixard::vm {
 namespace {
 
 constexpr std::uint64_t connect_again_ms = 50;      // while QEMU is starting
+constexpr std::uint64_t connect_soon_ms = 5;        // another node waits for it
 constexpr std::uint64_t reconnect_ms = 1000;        // later
 constexpr std::uint64_t settle_ms = 1000;           // a guest that stood still must run for so long
 constexpr std::uint64_t status_every_ms = 100;      // however often the guest changes it
@@ -31,7 +32,9 @@ void qemu_line::connect() {
                                     vm_.now_ms);
   if (!client) {
     const bool starting = vm_.life.now() == condition::starting;
-    connect_ms_ = vm_.now_ms + (starting ? connect_again_ms : reconnect_ms);
+    connect_ms_ = vm_.now_ms + (vm_.is_arriving ? connect_soon_ms
+                                : starting      ? connect_again_ms
+                                                : reconnect_ms);
     return;
   }
   qmp_.emplace(std::move(*client));
@@ -191,10 +194,7 @@ void qemu_line::on_disk_error(const std::string& event) {
 
 /// The machine is; its guest, where it is one that says so, may still boot, or hang in that.
 void qemu_line::is_up() {
-  // A LAN that has seen the VM behind another host learns where it is now.
-  if (qmp_ && !vm_.plan.taps.empty() && !std::exchange(announced_, true))
-    qmp_->execute("announce-self", ignore, vm_.now_ms,
-                  R"({"initial": 50, "max": 550, "rounds": 5, "step": 100})");
+  if (qmp_ && !std::exchange(announced_, true)) announce();
   if (vm_.plan.ready_text.empty() || vm_.state.ready)
     vm_.life.started(vm_.now_ms);
   else
@@ -224,6 +224,17 @@ void qemu_line::execute(const char* command, const std::string& arguments,
                         qmp_client::answer_handler done) {
   if (is_ready()) return qmp_->execute(command, std::move(done), vm_.now_ms, arguments);
   done(tl::unexpected(make_error(errc::connection_lost, "its QEMU has exited")));
+}
+
+qmp_execute qemu_line::executor() {
+  return [this](const char* command, const std::string& arguments,
+                qmp_client::answer_handler done) { execute(command, arguments, std::move(done)); };
+}
+
+void qemu_line::announce() {
+  if (qmp_ && !vm_.plan.taps.empty())
+    qmp_->execute("announce-self", ignore, vm_.now_ms,
+                  R"({"initial": 50, "max": 550, "rounds": 5, "step": 100})");
 }
 
 void qemu_line::press_power_button() {

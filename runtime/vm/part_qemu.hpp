@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "runtime/guard/machine_shape.hpp"
 #include "runtime/guard/qmp.hpp"
 #include "runtime/vm/part_guard.hpp"
 
@@ -23,7 +24,11 @@ class qemu_line final : public vm_part {
   [[nodiscard]] bool is_ready() const { return qmp_ && qmp_->ready(); }
   /// `done` is called once, at once with errc::connection_lost where it is not ready.
   void execute(const char* command, const std::string& arguments, qmp_client::answer_handler done);
+  /// execute(), for who knows nothing of this class.
+  [[nodiscard]] qmp_execute executor();
 
+  /// A LAN that has seen the VM behind another host learns where it is now.
+  void announce();
   void press_power_button();
   void pause();
   void resume();

@@ -67,7 +67,8 @@ void vm_reports::settle() {
   // What somebody has asked for, and what is final, is told at once.
   if (report.generation() != generation_) budget_ = report_budget{};
   const bool is_final = !vm_.lives() && now != condition::waiting && now != condition::resting;
-  if (!is_final && !budget_.take(vm_.now_ms)) {
+  const bool guest_waits = report.move().has_failed();  // for the cluster to end its move
+  if (!is_final && !guest_waits && !budget_.take(vm_.now_ms)) {
     next_ms_ = budget_.next_ms();
     return;
   }

@@ -56,7 +56,7 @@ machine_size live_size::present() const {
 }
 
 void live_size::settle() {
-  if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.wanted->outgrown() ||
+  if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_leaving || vm_.wanted->outgrown() ||
       vm_.wanted->set_index() <= vm_.plan.set_index)
     return;
   if (vm_.is_qemu()) {
@@ -79,17 +79,13 @@ void live_size::change_machine() {
   most.memory_bytes =
       std::max(has.memory_bytes, std::min(wants.memory_bytes, vm_.plan.memory_max_bytes));
   is_now(vm_.plan.set_index, most);
-  resize(
-      [this](const char* command, const std::string& arguments, qmp_client::answer_handler done) {
-        qemu_.execute(command, arguments, std::move(done));
-      },
-      has, wants, {vm_.plan.vcpus_max, vm_.plan.memory_max_bytes, {}},
-      [this, index = vm_.wanted->set_index()](const machine_size& size) {
-        changing_ = false;
-        if (!qemu_.is_ready()) return;  // what it has is asked anew
-        use_all_ms_ = vm_.now_ms + guest_sees_ms;
-        is_now(index, size);
-      });
+  resize(qemu_.executor(), has, wants, {vm_.plan.vcpus_max, vm_.plan.memory_max_bytes, {}},
+         [this, index = vm_.wanted->set_index()](const machine_size& size) {
+           changing_ = false;
+           if (!qemu_.is_ready()) return;  // what it has is asked anew
+           use_all_ms_ = vm_.now_ms + guest_sees_ms;
+           is_now(index, size);
+         });
 }
 
 void live_size::is_now(std::uint64_t set_index, const machine_size& size) {

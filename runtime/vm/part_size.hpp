@@ -18,6 +18,8 @@ class live_size final : public vm_part {
   live_size(vm_common& vm, qemu_line& qemu, agent_line& agent)
       : vm_part(vm), qemu_(qemu), agent_(agent) {}
 
+  [[nodiscard]] bool is_under_way() const noexcept { return changing_; }
+
   void settle() override;
   void on_time() override;
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return use_all_ms_; }

@@ -114,10 +114,7 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
   add("scratch");
   for (const auto& disk : vm_.files.attached) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;
-  guest.execute = [this](const char* command, const std::string& arguments,
-                         qmp_client::answer_handler done) {
-    qemu_.execute(command, arguments, std::move(done));
-  };
+  guest.execute = qemu_.executor();
   if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
@@ -129,10 +126,13 @@ void vm_snapshots::let_go() {
 }
 
 /// An earlier supervisor may have ended while it took a snapshot, or the connection did.
-void vm_snapshots::connected() { clear_ = vm_.adopting || vm_.life.now() != condition::starting; }
+void vm_snapshots::connected() {
+  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.life.now() != condition::starting);
+}
 
 void vm_snapshots::settle() {
-  if (!clear_ || !vm_.wanted || !qemu_.is_ready() || has_held_copy()) return;
+  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy())
+    return;
   clear_ = false;
   if (vm_.wanted->spec().disk_bytes() == 0 || is_under_way()) return;
   snapshot_ = make(true);

@@ -10,15 +10,20 @@
 namespace blixard::vm {
 namespace {
 
-constexpr std::uint64_t copied_again_ms = 100;
+constexpr std::uint64_t look_again_ms = 100;
 
 }  // namespace
 
 void vm_start::begin() {
   waits_for_ = step::nothing;
+  if (may_be_handed_over(*vm_.wanted)) {
+    waits_for_ = step::others;
+    look_ms_ = vm_.now_ms + look_again_ms;
+    return vm_.life.prepares("waits until its live move has ended", vm_.now_ms);
+  }
   if (snapshots_.holds_disks()) {
-    waits_for_ = step::copied;
-    look_ms_ = vm_.now_ms + copied_again_ms;
+    waits_for_ = step::others;
+    look_ms_ = vm_.now_ms + look_again_ms;
     return vm_.life.prepares("waits until its disk is copied for a snapshot", vm_.now_ms);
   }
   if (auto disks = vm_.environment.store().to_make(vm_.files); !disks.empty()) {
@@ -97,11 +102,11 @@ void vm_start::fail(const error& e, bool hopeless) {
 }
 
 void vm_start::on_time() {
-  if (waits_for_ == step::copied && look_ms_ <= vm_.now_ms) begin();
+  if (waits_for_ == step::others && look_ms_ <= vm_.now_ms) begin();
 }
 
 std::optional<std::uint64_t> vm_start::deadline() const {
-  return waits_for_ == step::copied ? std::optional{look_ms_} : std::nullopt;
+  return waits_for_ == step::others ? std::optional{look_ms_} : std::nullopt;
 }
 
 }  // namespace blixard::vm

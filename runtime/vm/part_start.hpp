@@ -34,7 +34,7 @@ class vm_start final : public vm_part {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  enum class step : std::uint8_t { nothing, copied, made, claimed };
+  enum class step : std::uint8_t { nothing, others, made, claimed };
 
   void start_guard(const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool make_plan_of_it();
@@ -43,7 +43,7 @@ class vm_start final : public vm_part {
   guard_line& guard_;
   const vm_snapshots& snapshots_;
   step waits_for_ = step::nothing;
-  std::uint64_t look_ms_ = 0;             // whether they are copied
+  std::uint64_t look_ms_ = 0;             // whether others are done with the VM
   std::vector<std::string> claimed_for_;  // disks of the last claim
 };
 

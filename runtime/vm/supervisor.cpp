@@ -56,6 +56,9 @@ class supervisor::impl final : public vm_environment {
   void set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
                    std::uint64_t now_ms);
   void forget(std::uint64_t id, std::uint64_t now_ms);
+  void expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+              std::uint64_t now_ms);
+  void take_question(const memory_question& asked, std::uint64_t now_ms);
   void retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms);
   void expect_retain() { expected_.fetch_add(1, std::memory_order_relaxed); }
   [[nodiscard]] bool strangers_are_gone() const noexcept {
@@ -75,6 +78,7 @@ class supervisor::impl final : public vm_environment {
   }
   void claim_disks(std::uint64_t vm, std::vector<std::string> disks) override;
   void make_disks(std::uint64_t vm, std::vector<disk_base> disks) override;
+  void later(std::uint64_t vm, std::function<void()> work) override;
   void log(const char* level, const std::string& line) override {
     if (options_.on_log) options_.on_log(level, line);
   }
@@ -109,6 +113,11 @@ class supervisor::impl final : public vm_environment {
   std::optional<lease_page> lease_;
   std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // the loop's thread only
   std::map<std::uint64_t, std::uint32_t> priorities_;  // of those, as far as the cluster has said
+  struct coming_vm {
+    std::shared_ptr<const pb::Vm> vm;
+    copies::node_addresses where;
+  };
+  std::map<std::uint64_t, coming_vm> coming_;  // other nodes' VMs; an entry is made with the offer
 
   std::mutex mutex_;  // protects what follows; held for a move
   std::vector<std::function<void(impl&, std::uint64_t)>> posted_;
@@ -254,6 +263,7 @@ void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm, copies::nod
                                    std::uint64_t now_ms) {
   const std::uint64_t id = vm->id();
   priorities_[id] = vm->spec().priority();
+  coming_.erase(id);
   auto& entry = entries_[id];
   // One that is gone but not swept yet makes room for a new one.
   if (!entry || entry->is_gone())
@@ -265,10 +275,51 @@ void supervisor::impl::forget(std::uint64_t id, std::uint64_t now_ms) {
   if (const auto found = entries_.find(id); found != entries_.end()) found->second->forget(now_ms);
 }
 
+void supervisor::impl::expect(std::uint64_t id, std::shared_ptr<const pb::Vm> vm,
+                              copies::node_addresses where, std::uint64_t now_ms) {
+  const auto found = entries_.find(id);
+  if (found != entries_.end() && found->second->is_only_expected())
+    vm ? found->second->expect(vm, where, now_ms) : found->second->forget(now_ms);
+  if (vm)
+    coming_[id] = {std::move(vm), std::move(where)};
+  else
+    coming_.erase(id);
+}
+
+void supervisor::impl::take_question(const memory_question& asked, std::uint64_t now_ms) {
+  const auto no = [&asked](error why) { asked.answer(tl::unexpected(std::move(why)), {}); };
+  const auto question = decode_question(asked.text);
+  if (!question) return no(question.error());
+  const auto id = question->vm;
+  const auto coming = coming_.find(id);
+  const auto allowed =
+      may_ask(asked.from, *question, coming == coming_.end() ? nullptr : coming->second.vm.get());
+  if (!allowed) return no(allowed.error());
+  sweep();
+  if (!entries_.contains(id) && question->what == move_question::kind::offer)
+    entries_[id] = std::make_unique<vm_entry>(*this, id, store_.directory_of(vm_id{id}));
+  const auto entry = entries_.find(id);
+  if (entry == entries_.end()) return no(make_error(errc::not_found, "it has no such memory"));
+  if (!entry->second->is_only_expected())
+    return no(make_error(errc::unavailable, "the VM's last run there has not ended"));
+  entry->second->expect(coming->second.vm, coming->second.where, now_ms);
+  entry->second->take_question(*question, asked.answer, now_ms);
+}
+
+void supervisor::impl::later(std::uint64_t vm, std::function<void()> work) {
+  post([vm, todo = std::move(work)](impl& self, std::uint64_t now_ms) {
+    if (const auto it = self.entries_.find(vm); it != self.entries_.end())
+      it->second->run(todo, now_ms);
+  });
+}
+
 void supervisor::impl::retain(const placements& own, bool may_be_elsewhere, std::uint64_t now_ms) {
+  coming_.clear();
   for (auto& [id, entry] : entries_) {
     const auto placed = own.find(vm_id{id});
-    if (placed == own.end())
+    if (placed == own.end() && entry->is_on_its_way())
+      entry->doubt(now_ms);
+    else if (placed == own.end())
       entry->forget(now_ms);
     else if (may_be_elsewhere)
       entry->judge(placed->second, now_ms);
@@ -392,6 +443,19 @@ void supervisor::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addr
 
 void supervisor::forget(vm_id id) {
   impl_->post([id](impl& self, std::uint64_t now_ms) { self.forget(id.value(), now_ms); });
+}
+
+void supervisor::expect(vm_id id, std::shared_ptr<const pb::Vm> vm, copies::node_addresses where) {
+  impl_->post(
+      [id, coming = std::move(vm), nodes = std::move(where)](impl& self, std::uint64_t now_ms) {
+        self.expect(id.value(), coming, nodes, now_ms);
+      });
+}
+
+void supervisor::take_question(memory_question question) {
+  impl_->post([asked = std::move(question)](impl& self, std::uint64_t now_ms) {
+    self.take_question(asked, now_ms);
+  });
 }
 
 void supervisor::retain(placements own, bool may_be_elsewhere) {

@@ -32,6 +32,11 @@ void vm_entry::adopt(std::uint64_t now_ms) {
   begin(now_ms);
   if (auto plan = read_plan(vm_.directory)) vm_.plan = std::move(*plan);
   if (auto state = read_state(vm_.directory)) vm_.state = std::move(*state);
+  if (vm_.plan.arrives_as != 0) {
+    vm_.is_arriving = true;
+    guard_.adopt();
+    return clock_.run(!vm_.state.frozen, real_ms_);
+  }
   vm_.adopting = true;
   vm_.environment.count(vm_environment::happening::adopted);
   // Not taken for running before its guard (and QEMU) have said so themselves.
@@ -44,11 +49,16 @@ void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addres
                            std::uint64_t now_ms) {
   begin(now_ms);
   if (vm_.wanted && vm->generation() < vm_.wanted->generation()) return;
-  vm_.where = std::move(where);
-  vm_.files = files_of(*vm, vm_.environment.cluster());
-  vm_.environment.store().hold(vm_id{vm_.id}, &vm_.files);
-  const auto end = vm_.wanted ? std::nullopt : meet(*vm);
-  vm_.wanted = std::move(vm);
+  const bool is_new = !vm_.wanted && !vm_.is_arriving;
+  learn(std::move(vm), std::move(where));
+  if (vm_.is_arriving) {
+    arrival_.follow(true);
+    return pump();
+  }
+  const auto end = is_new ? meet(*vm_.wanted) : std::nullopt;
+  // It has been handed over, and is back.
+  if (vm_.state.is_leaving && vm_.plan.placed != vm_.wanted->placed_index())
+    vm_.life.replace(vm_.now_ms);
   learn_place();
   guard_.tell_decision();
   ask_for_lease();
@@ -59,6 +69,40 @@ void vm_entry::set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addres
     (void)vm_.life.take_actions();
     vm_.life.exited(*end, vm_.now_ms);
   }
+  pump();
+}
+
+void vm_entry::learn(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where) {
+  vm_.where = std::move(where);
+  vm_.files = files_of(*vm, vm_.environment.cluster());
+  vm_.environment.store().hold(vm_id{vm_.id}, &vm_.files);
+  if (vm_.is_arriving) vm_.facts = vm_.environment.store().facts_of(vm_.files);
+  vm_.wanted = std::move(vm);
+}
+
+void vm_entry::expect(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
+                      std::uint64_t now_ms) {
+  begin(now_ms);
+  learn(std::move(vm), std::move(where));
+  arrival_.follow(false);
+  pump();
+}
+
+void vm_entry::take_question(const move_question& question, vm_arrival::answerer answer,
+                             std::uint64_t now_ms) {
+  begin(now_ms);
+  arrival_.take(question, std::move(answer));
+  pump();
+}
+
+void vm_entry::doubt(std::uint64_t now_ms) {
+  begin(now_ms);
+  arrival_.doubt();
+}
+
+void vm_entry::run(const std::function<void()>& work, std::uint64_t now_ms) {
+  begin(now_ms);
+  work();
   pump();
 }
 
@@ -74,6 +118,10 @@ void vm_entry::learn_place() {
 
 void vm_entry::judge(std::uint64_t placed, std::uint64_t now_ms) {
   begin(now_ms);
+  if (vm_.is_arriving && !is_on_its_way() && vm_.plan.placed != placed) {
+    stranger_ = true;
+    return arrival_.give_up("it was assigned to another node in the meantime");
+  }
   if (!vm_.lives() || (placed != 0 && vm_.plan.placed == placed)) return;
   stranger_ = true;
   vm_.log(
@@ -111,7 +159,9 @@ std::optional<exit_info> vm_entry::meet(const pb::Vm& vm) {
 void vm_entry::claimed(const std::vector<std::string>& disks, claimed_disks locks,
                        std::uint64_t now_ms) {
   begin(now_ms);
-  if (disks_.is_claiming())
+  if (aftermath_.is_claiming())
+    aftermath_.claimed(locks);
+  else if (disks_.is_claiming())
     disks_.claimed(disks, std::move(locks));
   else
     start_.claimed(disks, std::move(locks));
@@ -128,6 +178,7 @@ void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
   begin(now_ms);
   const char* busy = "";
   if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
+  if (vm_.is_leaving) busy = "is moving to another node";
   if (start_.is_under_way()) busy = "is starting";
   snapshots_.take(std::move(order), busy);
 }
@@ -139,6 +190,11 @@ void vm_entry::ask_guest(guest_request request, std::uint64_t now_ms) {
 
 void vm_entry::forget(std::uint64_t now_ms) {
   begin(now_ms);
+  if (vm_.is_arriving) {
+    arrival_.doubt();
+    stranger_ = true;
+    return arrival_.give_up("it is not to come here any more");
+  }
   desired_state d;
   if (vm_.life.has_desire()) d = vm_.life.wish();
   d.state = want::elsewhere;
@@ -191,7 +247,7 @@ void vm_entry::pump() {
     vm_.log("warn", vm_.life.reason());
   }
   for (auto* part : vm_.parts) part->settle();
-  stranger_ = stranger_ && vm_.lives();
+  stranger_ = stranger_ && (vm_.lives() || vm_.is_arriving);
   clock_.run(!vm_.state.frozen, real_ms_);
 }
 

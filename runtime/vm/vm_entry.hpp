@@ -6,12 +6,15 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "runtime/vm/part_agent.hpp"
+#include "runtime/vm/part_arrival.hpp"
+#include "runtime/vm/part_departure.hpp"
 #include "runtime/vm/part_disks.hpp"
 #include "runtime/vm/part_figures.hpp"
 #include "runtime/vm/part_guard.hpp"
@@ -38,6 +41,21 @@ class vm_entry {
   void adopt(std::uint64_t now_ms);
   void set_desired(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where,
                    std::uint64_t now_ms);
+  /// The VM is another node's, and is to come with its memory. Precondition: is_only_expected().
+  void expect(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where, std::uint64_t now_ms);
+  /// What its node asks, after expect(). Ends in `answer`.
+  void take_question(const move_question& question, vm_arrival::answerer answer,
+                     std::uint64_t now_ms);
+  /// The cluster's state is another one, and may not expect it.
+  void doubt(std::uint64_t now_ms);
+  /// Nothing of it has run here: the entry is new, or its guest is on its way.
+  [[nodiscard]] bool is_only_expected() const { return !vm_.life.has_desire() && !vm_.lives(); }
+  /// Its guest cannot run before the cluster gives the VM to this node.
+  [[nodiscard]] bool is_on_its_way() const {
+    return vm_.is_arriving && vm_.plan.generation == vm_.plan.arrives_as;
+  }
+  /// vm_environment::later.
+  void run(const std::function<void()>& work, std::uint64_t now_ms);
   /// These disks of the VM that is being started, or gets them, are its own, or why not.
   void claimed(const std::vector<std::string>& disks, claimed_disks locks, std::uint64_t now_ms);
   /// Ends in order.done.
@@ -45,7 +63,8 @@ class vm_entry {
   /// Ends in request.done.
   void ask_guest(guest_request request, std::uint64_t now_ms);
   [[nodiscard]] bool is_called(const std::string& tenant, const std::string& name) const {
-    return vm_.wanted && !is_gone() && vm_.files.tenant == tenant && vm_.files.name == name;
+    return vm_.wanted && !is_gone() && !is_only_expected() && vm_.files.tenant == tenant &&
+           vm_.files.name == name;
   }
   /// News of the disks that are made of images for this VM.
   void disks_are(const disks_made& news, std::uint64_t now_ms);
@@ -64,11 +83,15 @@ class vm_entry {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const;
   [[nodiscard]] bool waits_for_lease() const { return vm_.life.waits_for_lease(); }
   /// Nothing is left of it, and that is reported.
-  [[nodiscard]] bool is_gone() const { return vm_.life.now() == condition::gone; }
+  [[nodiscard]] bool is_gone() const {
+    return vm_.life.now() == condition::gone ||
+           (is_only_expected() && arrival_.has_come_to_nothing());
+  }
 
  private:
   void begin(std::uint64_t now_ms);
   [[nodiscard]] std::optional<exit_info> meet(const pb::Vm& vm);
+  void learn(std::shared_ptr<const pb::Vm> vm, copies::node_addresses where);
   void learn_place();
   void ask_for_lease();
   void pump();
@@ -87,11 +110,17 @@ class vm_entry {
   guard_line guard_{vm_};
   qemu_line qemu_{vm_, guard_};
   agent_line agent_{vm_, qemu_};
+  vm_arrival arrival_{vm_, guard_, qemu_};
+  move_aftermath aftermath_{vm_, guard_, qemu_, agent_};
   vm_snapshots snapshots_{vm_, qemu_, agent_};
   vm_figures figures_{vm_, qemu_, agent_};
   vm_start start_{vm_, guard_, snapshots_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
+  vm_departure departure_{vm_, guard_, qemu_, [this] {
+                            return snapshots_.is_under_way() || agent_.channel().holds_guest() ||
+                                   disks_.is_under_way() || size_.is_under_way();
+                          }};
   vm_health health_{vm_, asking(), agent_.channel()};
   guest_errands errands_{vm_, asking()};
   vm_reports reports_{vm_};  // last: of what the others have done

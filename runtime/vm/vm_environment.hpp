@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <tl/expected.hpp>
 #include <vector>
@@ -29,6 +30,9 @@ class vm_environment {
   virtual void claim_disks(std::uint64_t vm, std::vector<std::string> disks) = 0;
   /// Ends in disks_are().
   virtual void make_disks(std::uint64_t vm, std::vector<disk_base> disks) = 0;
+  /// Any thread. `work` is done on the loop's, as an input of that VM, unless there is none by
+  /// then.
+  virtual void later(std::uint64_t vm, std::function<void()> work) = 0;
   virtual void log(const char* level, const std::string& line) = 0;
   [[nodiscard]] virtual bool lease_is_valid() = 0;
   [[nodiscard]] virtual const supervisor_options& options() const = 0;

@@ -10,6 +10,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iterator>
 #include <list>
 #include <memory>
@@ -81,10 +82,12 @@ inline std::string data_in(const folder& data_dir) {
 
 class far_node final : net::transport_handler {
  public:
-  /// `port` 0: any.
+  using stream_taker = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
+
+  /// `port` 0: any. `instead`: gets the streams.
   far_node(node_id id, receiver::settings settings, std::uint16_t port = 0,
-           std::shared_ptr<net::tls_credentials> tls = {})
-      : receiver_(std::move(settings)) {
+           std::shared_ptr<net::tls_credentials> tls = {}, stream_taker instead = {})
+      : receiver_(std::move(settings)), instead_(std::move(instead)) {
     net::transport_config c;
     c.self = id;
     c.cluster = cluster;
@@ -100,6 +103,8 @@ class far_node final : net::transport_handler {
   far_node(node_id id, const std::string& data_dir, std::uint16_t port = 0,
            std::shared_ptr<net::tls_credentials> tls = {})
       : far_node(id, receiver::settings{.data_dir = data_dir}, port, std::move(tls)) {}
+  far_node(node_id id, stream_taker instead)
+      : far_node(id, receiver::settings{}, 0, {}, std::move(instead)) {}
   ~far_node() {
     loop_.stop();
     thread_.join();
@@ -115,10 +120,12 @@ class far_node final : net::transport_handler {
  private:
   void on_frames(const net::connection_info&, std::span<const frame_ptr>) override {}
   void on_stream(const net::connection_info& from, std::unique_ptr<net::byte_stream> s) override {
+    if (instead_) return instead_(from.node, std::move(s));
     receiver_.serve(from.node, std::move(s));
   }
 
   receiver receiver_;
+  const stream_taker instead_;
   net::loop loop_;
   routing::buffer_pool pool_;
   std::optional<net::transport> transport_;

@@ -7,3 +7,5 @@ blixard_test(guard_test
   LINK blixard_guard TIMEOUT 300)
 target_compile_definitions(guard_test PRIVATE VM_TEST_HELPER="$<TARGET_FILE:guard_test_helper>")
 add_dependencies(guard_test guard_test_helper)
+
+blixard_test(guard_move_test SOURCES move_test.cpp LINK blixard_guard nlohmann_json::nlohmann_json)

@@ -7,6 +7,8 @@ blixard_test(vm_test
     seed_test.cpp snapshot_test.cpp vm_clock_test.cpp
   LINK blixard_vm)
 
+blixard_test(vm_move_test SOURCES move_test.cpp LINK blixard_vm)
+
 blixard_test(vm_agent_test SOURCES agent_test.cpp health_test.cpp
   LINK blixard_vm nlohmann_json::nlohmann_json)
 

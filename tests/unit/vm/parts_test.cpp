@@ -33,6 +33,7 @@ class quiet_environment final : public vm_environment {
   void make_disks(std::uint64_t /*vm*/, std::vector<disk_base> disks) override {
     to_make = std::move(disks);
   }
+  void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
   void log(const char* /*level*/, const std::string& /*line*/) override {}
   bool lease_is_valid() override { return true; }
   const supervisor_options& options() const override { return how; }
