@@ -51,7 +51,9 @@ if(NOT BLIXARD_SANITIZE)
   add_test(NAME bench_disks_smoke COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/disks.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk>
     --floor $<TARGET_FILE:put_floor> --smoke)
-  set_tests_properties(bench_disks_smoke PROPERTIES LABELS bench TIMEOUT 600)
+  add_test(NAME bench_moves_smoke COMMAND ${Python3_EXECUTABLE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/moves.py --bin $<TARGET_FILE:blixard> --smoke)
+  set_tests_properties(bench_disks_smoke bench_moves_smoke PROPERTIES LABELS bench TIMEOUT 600)
 endif()
 if(NOT BLIXARD_SANITIZE)
   add_test(NAME bench_rights_smoke COMMAND ${Python3_EXECUTABLE}

@@ -227,10 +227,18 @@ def events_rows(report: Report) -> Iterator[Report]:
                "ratio": share, "target": f"<= {target:g} x", "met": share <= target}
 
 
-def http_api_rows(report: Report) -> Iterator[Report]:
+def figure_rows(part: str, report: Report) -> Iterator[Report]:
     for what, value, target in report["figures"]:
-        yield {"part": "HTTP API", "figure": what, "unit": "", "ours": value, "target": target,
+        yield {"part": part, "figure": what, "unit": "", "ours": value, "target": target,
                "met": is_met(value, target)}
+
+
+def http_api_rows(report: Report) -> Iterator[Report]:
+    return figure_rows("HTTP API", report)
+
+
+def moves_rows(report: Report) -> Iterator[Report]:
+    return figure_rows("live moves", report)
 
 
 def images_rows(report: Report) -> Iterator[Report]:
@@ -282,7 +290,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
-                       ("events", (events_rows,)), ("http_api", (http_api_rows,)),
+                       ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"
         if not path.exists() and name in OPTIONAL:

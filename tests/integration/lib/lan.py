@@ -1,5 +1,6 @@
 """Hosts on a LAN of their own: network namespaces with one link each to a bridge, which the test is
 on, too. A link can be cut, and what went through it is counted."""
+import concurrent.futures
 import ctypes
 import json
 import os
@@ -39,6 +40,19 @@ def enter():
 
 def namespace(number):
     return f"blixard-{os.getpid()}-{number}"
+
+
+def on_host(number, what):
+    """What a function gives that is called on that host: its sockets stay there."""
+
+    def there():
+        with open(f"/run/netns/{namespace(number)}", "rb") as space:
+            if ctypes.CDLL(None, use_errno=True).setns(space.fileno(), CLONE_NEWNET) != 0:
+                raise OSError(ctypes.get_errno(), "setns")
+        return what()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as thread:
+        return thread.submit(there).result()
 
 
 def add_host(case, number):

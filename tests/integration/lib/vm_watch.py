@@ -5,9 +5,11 @@ guest of QEMU has `node2/vms/17`, as its guard has, and is told by its name), wh
 whatever the cluster believes. Its processes are one session, led by the process that the node
 reports. The command of a VM of the process backend
 (`lone_command`) looks for other runs itself when it begins, and says in `overlaps.txt` whom it met:
-so what happens between two looks is seen, too. Who is stopped for want of a lease does not run.
+so what happens between two looks is seen, too. Who is stopped for want of a lease does not run,
+nor does a QEMU that waits for the memory of its guest or has sent all of it.
 """
 import collections
+import json
 import os
 import pathlib
 import re
@@ -70,14 +72,22 @@ class VmWatch:
             self.most = max(self.most, len(alive))
             for vm, runs in alive.items():
                 self.seen.update((vm, *r) for r in runs)
-                if len(runs) > 1 and self._at_once([pid for _, pid in runs]):
+                if len(runs) > 1 and self._at_once(vm, runs):
                     self.twice.append(f"VM {vm} ran twice: {runs}")
 
-    @staticmethod
-    def _at_once(pids):
+    def _at_once(self, vm, runs):
         """A look takes a moment, in which one may end and the next begin. Not so if the first is
         still there when all of them have been seen again."""
-        return all(map(computes, pids)) and computes(pids[0])
+        active = [run for run in runs if self._runs(vm, *run)]
+        return len(active) > 1 and self._runs(vm, *active[0])
+
+    def _runs(self, vm, node, pid):
+        try:
+            state = json.loads((self.folder / f"node{node}/vms/{vm}/state.json").read_text())
+        except (OSError, ValueError):
+            state = {}
+        is_away = state.get("is_arriving") or state.get("memory", {}).get("is") == "whole"
+        return not is_away and computes(pid)
 
     def stop(self):
         self.stopping.set()

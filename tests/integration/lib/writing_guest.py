@@ -4,11 +4,16 @@ It boots the default guest's kernel and initial RAM disk, with one more file beh
 on its console reads it first (`ENV`, which the kernel hands to the first program). Each record is
 written and synced before "done N" is printed; "found N" says what was there when the guest came up.
 """
+import contextlib
 import gzip
+import itertools
 import os
 import pathlib
 import re
+import socket
 import subprocess
+import threading
+import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BLOCK = 4096
@@ -96,3 +101,30 @@ def records(file, upto):
             if disk.read(BLOCK).split() != [str(i).encode()]:
                 missing.append(i)
         return missing
+
+
+class Caller:
+    """Counts over one connection to a guest that answers each line with itself.
+    `broken`: why it does not any more."""
+
+    def __init__(self, line):
+        self.last, self.broken = 0, None
+        self.line = line
+        line.settimeout(None)
+        threading.Thread(target=self.count, daemon=True).start()
+
+    def hang_up(self):
+        with contextlib.suppress(OSError):  # it has ended
+            self.line.shutdown(socket.SHUT_RDWR)
+
+    def count(self):
+        try:
+            with self.line, self.line.makefile("rb") as answers:
+                for n in itertools.count(1):
+                    self.line.sendall(b"%d\n" % n)
+                    if (answer := answers.readline()) != b"%d\n" % n:
+                        raise ConnectionError(f"{n} was answered with {answer}")
+                    self.last = n
+                    time.sleep(0.02)
+        except OSError as error:
+            self.broken = error

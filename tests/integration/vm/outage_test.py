@@ -6,7 +6,6 @@ and go on, with the same memory, disk and connections.
 
 A node that hears nobody is one whose peers are stopped; one that nobody hears is stopped itself.
 """
-import itertools
 import os
 import pathlib
 import random
@@ -45,27 +44,6 @@ ECHO = """
 nc -l -p 7 -e cat &
 until netstat -ltn | grep -q ':7 '; do usleep 50000; done
 """
-
-
-class Caller:
-    """Counts over one connection to the guest. `broken`: why it does not any more."""
-
-    def __init__(self, port):
-        self.last, self.broken = 0, None
-        self.line = socket.create_connection(("127.0.0.1", port))
-        threading.Thread(target=self.count, daemon=True).start()
-
-    def count(self):
-        try:
-            with self.line, self.line.makefile("rb") as answers:
-                for n in itertools.count(1):
-                    self.line.sendall(b"%d\n" % n)
-                    if (answer := answers.readline()) != b"%d\n" % n:
-                        raise ConnectionError(f"{n} was answered with {answer}")
-                    self.last = n
-                    time.sleep(0.02)
-        except OSError as error:
-            self.broken = error
 
 
 class Listener(socketserver.ThreadingTCPServer):
@@ -121,7 +99,7 @@ class Outages(Case):
             words = ("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
             self.pids[name] = self.nodes.ok(*words, timeout=BOOT_SECONDS + 5)["pid"]
         eventually("the guest listens and writes", self.written, BOOT_SECONDS)
-        self.caller = Caller(port)
+        self.caller = writing_guest.Caller(socket.create_connection(("127.0.0.1", port)))
         self.both_go_on()
         self.copies_in_sync()
 
