@@ -35,7 +35,9 @@ repl::request trial_of(const repl::request& command) {
 class call final : public exchange {
  public:
   call(call_plan plan, repl::port& node, client_end& client)
-      : plan_(std::move(plan)), node_(node), client_(client) {}
+      : plan_(std::move(plan)), node_(node), client_(client) {
+    if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body);
+  }
 
   ~call() override {
     cancel_all();
@@ -50,8 +52,12 @@ class call final : public exchange {
   }
 
   void turn() override {
-    if (!std::exchange(has_begun_, true)) return plan_.claim ? ask_door() : begin();
-    if (!timer_ms_ || client_.now().mono_ms < *timer_ms_) return;
+    // No stranger's file is looked at.
+    if (!std::exchange(has_begun_, true)) return plan_.claim || file_ ? ask_door() : begin();
+    if (!timer_ms_) return;
+    // The destructor takes away what was begun.
+    if (file_ && file_->is_silent()) return client_.answer(body_is_late("nothing was changed"));
+    if (client_.now().mono_ms < *timer_ms_ && !(file_ && file_->has_moved())) return;
     timer_ms_.reset();
     take(work_->on_timer(client_.now()));
   }
@@ -71,6 +77,7 @@ class call final : public exchange {
   }
 
   void claim() {
+    if (!plan_.claim) return begin();
     auto claimed = plan_.claim();
     if (!claimed) return client_.answer(claimed.error());
     plan_.on_end = std::move(*claimed);
@@ -80,12 +87,15 @@ class call final : public exchange {
   void begin() {
     const auto own_ms = parse_duration_ms(command().value("--timeout").value_or(""));
     wait_until_ms_ = client_.now().mono_ms + own_ms.value_or(usual_wait_ms);
+    if (waits() && command().spec->group == "disk" && !command().has("--timeout"))
+      command().flags["--timeout"] = {std::to_string(usual_wait_ms) + "ms"};
     number_nodes(
         command(), [this](const repl::request& r, repl::reply_fn done) { ask(r, std::move(done)); },
         [this](const tl::expected<void, error>& ok) {
           if (!ok) return end(result_of(ok.error()));
-          // Who drains a node on the command line waits until it is empty.
-          const bool stays = command().spec->group == "node" && waits();
+          // Who drains a node on the command line waits until it is empty, who has copies compared
+          // until they are.
+          const bool stays = command().spec->group != "vm" && waits();
           run(task(command(), plan_.op, usual_timeout_ms,
                    stays ? repl::asker::person : repl::asker::program));
         });
@@ -181,6 +191,7 @@ class call final : public exchange {
   void end(const command_result& r) {
     cancel_all();
     has_ended_ = true;
+    if (file_ && file_->is_open()) return file_->close(r.ok());
     auto answer = answer_for(r);
     if (plan_.on_end) plan_.on_end(r, answer);
     client_.answer(answer);
@@ -202,6 +213,7 @@ class call final : public exchange {
   client_end& client_;
   bool has_begun_ = false;
   bool has_ended_ = false;
+  std::optional<http_file> file_;
   std::optional<task> work_;
   std::size_t sent_ = 0;  // by work_
   std::optional<std::uint64_t> timer_ms_;

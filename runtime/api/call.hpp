@@ -2,6 +2,9 @@
 //
 //   names of nodes ─► the command ─► `wait vm` for each VM ─► the answer
 //                          └─ dry_run: what would go into the log goes to the leader as a question
+//
+// Where its route has a file, the command reads the body of the request, or writes that of the
+// answer.
 #pragma once
 
 #include <functional>
@@ -9,6 +12,7 @@
 #include <optional>
 
 #include "runtime/api/exchange.hpp"
+#include "runtime/api/http_file.hpp"
 #include "runtime/api/routes.hpp"
 #include "runtime/repl/node_names.hpp"
 #include "runtime/repl/port.hpp"
@@ -30,6 +34,7 @@ struct call_plan {
   /// answer, and a stranger pushes none out.
   std::function<claimed()> claim;
   bool has_shown_something = false;  // without TLS the door lets everybody in
+  announced_body body;               // of an upload
 };
 
 /// `node` and `client` outlive it.

@@ -110,7 +110,8 @@ json operation_of(const route& r, const result_schemas& results) {
   std::ranges::replace(id, '/', '_');
   const bool follows = r.is == route::kind::events;
   const bool uploads = r.is == route::kind::upload;
-  json out{{"operationId", uploads ? std::string(r.spec->group) + "_upload" : id},
+  if (uploads && r.spec->group == "image") id = "image";
+  json out{{"operationId", uploads ? id + "_upload" : id},
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "follow the events as they come" : r.spec->summary}};
   if (!follows) out["x-usage"] = repl::usage_of(*r.spec);
@@ -138,8 +139,7 @@ json cookie_operation(const char* id, const char* summary, const std::vector<mem
 std::string openapi_text(std::string_view version) {
   const result_schemas results;
   auto paths = json::object();
-  for (const auto& r : routes())
-    if (r.is != route::kind::needs_files) paths[r.path][r.method()] = operation_of(r, results);
+  for (const auto& r : routes()) paths[r.path][r.method()] = operation_of(r, results);
   paths["/v1/login"]["post"] =
       cookie_operation("login", "get a cookie for a token", {{.name = "token", .required = true}},
                        results.of(*find_route("/v1/whoami").value()->spec));

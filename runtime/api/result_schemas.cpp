@@ -25,10 +25,12 @@ struct kind_of_result {
 // What is an item of a list stands before that list.
 constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
-     "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore|vm undelete"},
+     "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore|vm undelete|"
+     "backup restore"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
     {"Output", "guest_output", "vm exec"},
+    {"Copied", "guest_piece", "vm copy"},
     {"Lines", "lines", "vm logs|metrics"},
     {"Disk", "disks", "disk show|disk create|disk set|disk detach|disk verify"},
     {"Image", "images", "image show|image add|snapshot create"},

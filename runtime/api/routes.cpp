@@ -31,6 +31,20 @@ constexpr auto flags_of_terminals =
 constexpr auto flags_of_pages =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
 
+struct with_file {
+  std::string_view command;
+  route::kind is;
+  std::size_t argument;
+};
+constexpr auto commands_with_files = std::to_array<with_file>({
+    {"cluster backup", route::kind::download, 0},
+    {"backup create", route::kind::download, 1},
+    {"vm copy", route::kind::download, 1},
+    {"image add", route::kind::upload, 1},
+    {"backup restore", route::kind::upload, 0},
+    {"vm copy", route::kind::upload, 0},
+});
+
 bool is_among(std::span<const std::string_view> all, std::string_view one) {
   return std::ranges::find(all, one) != all.end();
 }
@@ -107,6 +121,7 @@ void add_members_of_the_api(route& r) {
   if (c.group == "vm")
     wait("answer when the VM is in this phase",
          std::ranges::find(row_of("wait vm").flags, "--for", &repl::flag_spec::name)->choices);
+  if (c.name() == "disk verify") wait("answer when the copies have been compared", "compared");
   if (c.name() == "node drain") wait("answer when the node is empty", "empty");
   if (c.group != "kv")
     add(r, {.name = "dry_run",
@@ -115,26 +130,27 @@ void add_members_of_the_api(route& r) {
             .help = "answer as the command would be answered now, and change nothing"});
 }
 
-route::kind kind_of(const command_spec& c) {
-  const auto is_local_file = [](const repl::arg_spec& a) {
-    return a.kind == completes::file && !takes_url(a);
-  };
-  if (c.name() == "cluster backup") return route::kind::download;
-  if (std::ranges::any_of(c.args, is_local_file)) return route::kind::needs_files;
-  if (c.act == action::console) return route::kind::console;
-  return c.name() == "event follow" ? route::kind::events : route::kind::call;
+bool is_local_file(const repl::arg_spec& a) { return a.kind == completes::file && !takes_url(a); }
+
+route bare_route(const command_spec& c, route::kind is) {
+  route r{.spec = &c, .path = "/v1/" + c.name(), .is = is};
+  std::ranges::replace(r.path, ' ', '/');
+  return r;
 }
 
+/// Without a file among its arguments, and so without those behind one.
 route route_of(const command_spec& c) {
-  route r{.spec = &c, .path = "/v1/" + c.name(), .is = kind_of(c)};
-  std::ranges::replace(r.path, ' ', '/');
-  r.reads = r.is == route::kind::download;
-  if (r.is == route::kind::needs_files || r.is == route::kind::download) return r;
+  auto r = bare_route(c, c.act == action::console     ? route::kind::console
+                         : c.name() == "event follow" ? route::kind::events
+                                                      : route::kind::call);
   const bool streams = r.is != route::kind::call;
   r.reads = streams || c.act == action::wait_vm || is_among(verbs_that_read, c.verb);
-  r.is_one_entry = !r.reads && is_one_entry(c);
+  r.is_one_entry = !r.reads && std::ranges::none_of(c.args, is_local_file) && is_one_entry(c);
   if (r.is == route::kind::events) r.spec = &row_of("event list");  // again and again
-  for (const auto& a : r.spec->args) add(r, member_of(a));
+  for (const auto& a : r.spec->args) {
+    if (is_local_file(a)) break;
+    add(r, member_of(a));
+  }
   for (const auto flags : {r.spec->flags, repl::common_flags()})
     for (const auto& f : flags)
       if (!is_among(flags_of_terminals, f.name) && !(streams && is_among(flags_of_pages, f.name)))
@@ -143,14 +159,26 @@ route route_of(const command_spec& c) {
   return r;
 }
 
-/// The same with the file as the body, and without what names another one.
-route upload_of(route r) {
-  r.is = route::kind::upload;
-  std::erase_if(r.members, [](const member& m) {
-    return m.is == member::value::url || m.is == member::value::text_of_file ||
-           m.flag == "--on-node" || m.flag == "--timeout";
-  });
+/// Without what names another file. A transfer takes as long as its caller does.
+route route_of(const with_file& how) {
+  auto r = bare_route(row_of(how.command), how.is);
+  r.reads = how.is == route::kind::download;
+  r.file_at = how.argument;
+  for (const auto& a : r.spec->args)
+    if (&a != &r.spec->args[r.file_at]) add(r, member_of(a));
+  for (const auto& f : r.spec->flags)
+    if (f.kind != completes::file && f.name != "--on-node" && f.name != "--timeout" &&
+        !is_among(flags_of_terminals, f.name))
+      add(r, member_of(f));
+  if (!r.reads) add_members_of_the_api(r);
   return r;
+}
+
+bool has_route_without_file(const command_spec& c) {
+  const auto needs_file = [](const repl::arg_spec& a) { return is_local_file(a) && !a.optional; };
+  return c.act != action::help && c.act != action::watch && c.act != action::timing &&
+         c.act != action::source && c.act != action::quit &&
+         std::ranges::none_of(c.args, needs_file);
 }
 
 // ---------------------------------------------------------------- from a request
@@ -203,10 +231,9 @@ tl::expected<void, error> take_json(const member& m, const nlohmann::json& value
 /// The words of a command line, and what the API keeps for itself.
 class order_maker {
  public:
-  explicit order_maker(const route& r) {
+  explicit order_maker(const route& r) : by_(r) {
     if (!r.spec->group.empty()) words_.emplace_back(r.spec->group);
     words_.emplace_back(r.spec->verb);
-    if (r.is == route::kind::download) args_.emplace_back("the answer");
   }
 
   tl::expected<void, error> add(const member& m, std::vector<std::string>& values) {
@@ -220,6 +247,8 @@ class order_maker {
   }
 
   tl::expected<order, error> finish() {
+    if (by_.has_file())
+      args_.emplace(args_.begin() + static_cast<std::ptrdiff_t>(by_.file_at), the_body);
     words_.emplace_back("--");
     words_.insert(words_.end(), std::move_iterator(args_.begin()), std::move_iterator(args_.end()));
     auto command = repl::parse_command(words_);
@@ -268,6 +297,7 @@ class order_maker {
     return name;
   }
 
+  const route& by_;
   std::vector<std::string> words_;
   std::vector<std::string> args_;
   const member* left_out_ = nullptr;  // an argument
@@ -299,10 +329,8 @@ std::span<const route> routes() {
   static const auto all = [] {
     std::vector<route> out;
     for (const auto& c : repl::command_table())
-      if (c.act != action::help && c.act != action::watch && c.act != action::timing &&
-          c.act != action::source && c.act != action::quit)
-        out.push_back(route_of(c));
-    out.push_back(upload_of(route_of(row_of("image add"))));
+      if (has_route_without_file(c)) out.push_back(route_of(c));
+    for (const auto& one : commands_with_files) out.push_back(route_of(one));
     return out;
   }();
   return all;
@@ -310,9 +338,10 @@ std::span<const route> routes() {
 
 tl::expected<const route*, error> find_route(std::string_view path, std::string_view method) {
   const auto all = routes();
-  if (method == "PUT" && all.back().path == path) return &all.back();
-  if (const auto found = std::ranges::find(all, path, &route::path); found != all.end())
-    return &*found;
+  const route* found = nullptr;
+  for (const auto& r : all)
+    if (r.path == path && (found == nullptr || equal_ignoring_case(r.method(), method))) found = &r;
+  if (found != nullptr) return found;
   std::vector<std::string> paths(all.size());
   std::ranges::transform(all, paths.begin(), &route::path);
   const auto hint = path.size() < 64 ? did_you_mean(path, paths) : "";

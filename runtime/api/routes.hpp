@@ -3,9 +3,9 @@
 //   POST /v1/vm/stop {"name":["a","b"],"force":true} ─► vm stop --force -- a b ─► repl::invocation
 //
 // All of it follows from the rows, and what a row does not say is taken the safe way: a verb that
-// is not known to read needs POST, and a command with a file among its arguments is not offered,
-// unless transfers.hpp has it. The caller never names a file of this side: a flag that takes one
-// gets the text under a made-up name. Pure.
+// is not known to read needs POST, and an argument that is a file is the body of the request or of
+// the answer, where routes.cpp says which. Otherwise it is not offered. The caller never names a
+// file of this side: a flag that takes one gets the text under a made-up name. Pure.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +19,9 @@
 #include "runtime/repl/commands.hpp"
 
 namespace blixard::api {
+
+/// In the place of the path of a file that is the body of a request, or of its answer.
+inline constexpr std::string_view the_body = "the body";
 
 struct member {
   enum class goes : std::uint8_t { argument, flag, fields, wait, dry_run };
@@ -35,25 +38,27 @@ struct member {
 };
 
 struct route {
-  enum class kind : std::uint8_t { call, events, console, upload, download, needs_files };
+  enum class kind : std::uint8_t { call, events, console, upload, download };
 
   const repl::command_spec* spec = nullptr;
   std::string path;  // "/v1/vm/stop"
   kind is = kind::call;
   bool reads = false;         // GET; else POST, or PUT for an upload
   bool is_one_entry = false;  // of the log, which has an operation id: unless it is for several VMs
+  std::size_t file_at = 0;    // of an upload or a download: the argument that is the_body
   std::vector<member> members;
 
+  [[nodiscard]] bool has_file() const { return is == kind::upload || is == kind::download; }
   /// As OpenAPI has it: "get".
   [[nodiscard]] const char* method() const {
     return is == kind::upload ? "put" : reads ? "get" : "post";
   }
 };
 
-/// In the order of the command table, then the upload. Words of the shell, such as `help`, have
-/// none.
+/// In the order of the command table, then those with a file. Words of the shell, such as `help`,
+/// have none.
 [[nodiscard]] std::span<const route> routes();
-/// With PUT the path's upload, if it has one. Errors: not_found, with the nearest path.
+/// Of several of one path the one for that method. Errors: not_found, with the nearest path.
 [[nodiscard]] tl::expected<const route*, error> find_route(std::string_view path,
                                                            std::string_view method = {});
 

@@ -115,13 +115,13 @@ tl::expected<service::admitted, http_answer> service::admit(
       find_route(out.is == admitted::kind::command ? request.path : "/v1/whoami", request.method);
   if (!by) return refused(by.error());
   out.by = *by;
-  if (out.by->is == route::kind::needs_files)
-    return refused(make_error(errc::unsupported,
-                              out.by->spec->name() + " needs files of your machine",
-                              "run it there: blixard " + std::string(out.by->spec->example)));
   if (out.uploads()) {
-    if (request.body_bytes != 0) return out;
-    return wrong(411, "the body must be the image's file, with its Content-Length",
+    if (request.method != "PUT")
+      return wrong(405, "this path takes a file", "send it with PUT: curl -T FILE",
+                   "Allow: PUT\r\n");
+    const bool may_be_empty = out.by->spec->group == "vm" && request.header("content-length");
+    if (request.body_bytes != 0 || (may_be_empty && !request.is_chunked)) return out;
+    return wrong(411, "the body must be the file, with its Content-Length",
                  "curl -T FILE sends both");
   }
   if (auto ok = check_form(request, out.by->reads && !is_about_cookie, out.streams()); !ok)
@@ -163,10 +163,17 @@ service::begun service::begin_command(const http_request& request, const admitte
   auto wanted =
       by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
   if (!wanted) return refused(wanted.error());
-  if (a.streams()) return begin_stream(request, by, std::move(*wanted), node, client);
-  call_plan plan{.by = &by, .wanted = std::move(*wanted)};
+  // Images and the cluster's state have ways of their own.
+  const bool is_call =
+      !a.streams() || (by.has_file() && by.spec->group != "image" && by.spec->group != "cluster");
+  if (!is_call) return begin_stream(request, by, std::move(*wanted), node, client);
+  call_plan plan{.by = &by,
+                 .wanted = std::move(*wanted),
+                 .has_shown_something = a.shown.has_value(),
+                 .body = {request.body_bytes, request.lists("expect", "100-continue")}};
   const auto key = request.header("idempotency-key");
-  if (!key || by.reads || plan.wanted.dry_run) return make_call(std::move(plan), node, client);
+  if (!key || by.reads || by.has_file() || plan.wanted.dry_run)
+    return make_call(std::move(plan), node, client);
   if (key->empty() || key->size() > key_max_bytes)
     return wrong(400, "Idempotency-Key must have 1 to 255 characters", "a UUID is a good one");
   const auto session = session_of(a.shown, *key);
@@ -177,7 +184,6 @@ service::begun service::begin_command(const http_request& request, const admitte
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);
   }
-  plan.has_shown_something = a.shown.has_value();
   plan.claim = [this, session, hash = hash_of_command(command)]() -> call_plan::claimed {
     if (auto before = kept_.begin(session, hash)) return tl::unexpected(std::move(*before));
     return [this, session](const repl::command_result& r, const http_answer& answer) {

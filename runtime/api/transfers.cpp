@@ -1,12 +1,12 @@
 #include "runtime/api/transfers.hpp"
 
 #include <optional>
-#include <sstream>
 #include <string>
 #include <utility>
 
 #include "messages/cluster.pb.h"
 #include "runtime/api/answers.hpp"
+#include "runtime/api/http_file.hpp"
 #include "runtime/base/entropy.hpp"
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build.hpp"
@@ -19,10 +19,8 @@ namespace blixard::api {
 namespace {
 
 constexpr std::uint32_t piece_timeout_ms = 10'000;
-constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
 constexpr std::uint64_t piece_again_ms = 1'000;
 constexpr int piece_tries_max = 30;
-constexpr const char* the_body = "the body";  // in the place of a path
 
 /// An exchange that has one request to the node under way at most.
 class transfer : public exchange {
@@ -78,7 +76,6 @@ class image_upload final : public transfer {
   enum class work : std::uint8_t { nothing, level, name, upload, job, ended };
 
   void begin() {
-    plan_.wanted.command.args.emplace_back(the_body);
     auto image = repl::image_to_add(plan_.wanted.command);
     if (!image) return end(repl::result_of(image.error()));
     image_ = std::move(*image);
@@ -101,7 +98,7 @@ class image_upload final : public transfer {
       if (next) return go_on(*next);
       doing_ = work::ended;
       auto made = job_.end();  // the commands in its hint go on saying FILE
-      made.failure.message = repl::in_words_of(made, the_body).failure.message;
+      made.failure.message = repl::in_words_of(made, std::string{the_body}).failure.message;
       return end(made);
     }
     const auto got = repl::result_of(answer);
@@ -142,10 +139,7 @@ class image_upload final : public transfer {
 
   void wait_for_bytes() {
     if (other_end().now().mono_ms < gives_up_ms_) return other_end().wake_at(gives_up_ms_);
-    other_end().answer(
-        failure(make_error(errc::invalid_argument, "the rest of the body did not arrive in time",
-                           "no image was added"),
-                408));
+    other_end().answer(body_is_late("no image was added"));
   }
 
   void take_piece(const repl::command_result& got) {
@@ -158,7 +152,7 @@ class image_upload final : public transfer {
     if (std::exchange(plan_.waits_to_continue, false))
       other_end().write("HTTP/1.1 100 Continue\r\n\r\n");
     tries_ = 0;
-    gives_up_ms_ = other_end().now().mono_ms + silence_max_ms;
+    gives_up_ms_ = other_end().now().mono_ms + http_file::silence_max_ms;
     piece_.clear_total();
     piece_.clear_takes();
     piece_.clear_data();
@@ -197,7 +191,7 @@ class backup_download final : public transfer {
   using transfer::transfer;
 
   void turn() override {
-    if (is_asking() || other_end().unsent() != 0) return;
+    if (is_asking() || !file_.has_room()) return;
     pb::Query q;
     q.mutable_backup()->set_id(id_);
     bytes_ == 0 ? ask_cluster(q) : ask(repl::ask_node(q, from_, piece_timeout_ms));
@@ -210,25 +204,17 @@ class backup_download final : public transfer {
         (got.answer->backup().offset() != bytes_ || got.answer->backup().data().empty()))
       got.failure = make_error(errc::unsupported, "a piece of the backup is missing");
     if (!got.ok())
-      return bytes_ == 0 ? other_end().answer(failure(got.failure)) : other_end().end_stream();
-    if (bytes_ == 0)
-      other_end().open_stream({.content_type = "application/octet-stream",
-                               .headers =
-                                   "Transfer-Encoding: chunked\r\nCache-Control: no-store\r\n"
-                                   "Content-Disposition: attachment; filename=cluster.backup\r\n"
-                                   "X-Content-Type-Options: nosniff\r\n"});
+      return bytes_ == 0 ? other_end().answer(failure(got.failure)) : file_.close(false);
+    if (bytes_ == 0) file_.open("cluster.backup", std::nullopt);
     const auto& piece = got.answer->backup();
-    std::ostringstream size;
-    size << std::hex << piece.data().size() << "\r\n";
-    other_end().write(size.str());
-    other_end().write(piece.data());
-    other_end().write(piece.last() ? "\r\n0\r\n\r\n" : "\r\n");
+    file_.write(piece.data());
     bytes_ += piece.data().size();
     id_ = piece.id();
     from_ = got.node;
-    if (piece.last()) other_end().end_stream();
+    if (piece.last()) file_.close(true);
   }
 
+  http_file file_{other_end()};
   std::uint64_t id_ = 0;  // pb::Backup.id
   std::uint64_t bytes_ = 0;
   node_id from_;

@@ -1,7 +1,7 @@
 // Files of the caller's machine: an image on its way to the node, a backup on its way out.
 //
 // Both go piece by piece, one at a time, so a transfer holds one piece however large the file is.
-// The API itself opens no file.
+// The API itself opens no file. Other commands with a file are calls (call.hpp, http_file.hpp).
 #pragma once
 
 #include <cstdint>

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <ctime>
 #include <functional>
 #include <set>
@@ -60,6 +61,27 @@ bool is_first_there(const pb::ImageFile& file, const nodes_there& there, std::ui
 /// Who is next to have a copy: all nodes find the same one, and another one for each file.
 std::uint64_t rank(const std::string& hash, std::uint64_t node) {
   return hash_text(hash + std::to_string(node));
+}
+
+/// pb::FileRead.map.
+pb::Answer map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self) {
+  constexpr int extents_max = 1024;
+  pb::Answer a;
+  a.set_node(self.value());
+  auto& map = *a.mutable_piece();
+  map.set_total(total);
+  map.set_offset(from);
+  while (map.offset() < total && map.extents_size() < 2 * extents_max) {
+    const auto begin = ::lseek(fd, static_cast<off_t>(map.offset()), SEEK_DATA);
+    const auto end = begin < 0 ? begin : ::lseek(fd, begin, SEEK_HOLE);
+    if (end < 0 && errno != ENXIO)
+      return refusal(errc::internal, system_error("cannot read a snapshot").message);
+    map.set_offset(end < 0 ? total : static_cast<std::uint64_t>(end));
+    if (end < 0) break;
+    map.add_extents(static_cast<std::uint64_t>(begin));
+    map.add_extents(map.offset());
+  }
+  return a;
 }
 
 }  // namespace
@@ -135,6 +157,7 @@ slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
     return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
                                                  hex_of(wanted.hash()).substr(0, 12)));
   piece_view piece{.total = size_of(path)};
+  if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), piece.total, settings_.self));
   const std::uint64_t room = memory->capacity() - piece_head_max;
   const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), room);
   const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
@@ -151,7 +174,7 @@ slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
 
 void stock::was_read(const pb::FileRead& wanted) {
   if (!store::is_of_backup(wanted.hash())) return;
-  jobs_.was_read(wanted);
+  if (!wanted.map()) jobs_.was_read(wanted);
   constexpr std::int64_t again_s = 60;
   const auto path = store_.path_of(wanted.hash());
   struct stat info {};

@@ -4,7 +4,8 @@
 //   out of one  ask for size and mode ─► read its pieces ─► rename the local file
 //
 // So the target is the old file or all of the new one, and nobody else can read the new one
-// meanwhile. The agent alone could do neither: it makes files that everybody may write.
+// meanwhile. The agent alone could do neither: it makes files that everybody may write. Over HTTP a
+// stream (file_stream.hpp) stands for the local file.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,6 +27,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/file_stream.hpp"
 #include "runtime/repl/guest_run.hpp"
 #include "runtime/repl/new_file.hpp"
 #include "runtime/repl/node_job.hpp"
@@ -72,6 +74,7 @@ constexpr std::uint32_t piece_again_ms = 1000;
 /// Of a file that says that it is empty, as those of /proc do.
 constexpr std::uint64_t unsized_max_bytes = std::uint64_t{16} << 20U;
 constexpr unsigned mode_bits = 0777;
+constexpr unsigned usual_mode = 0644;
 
 // Their exit codes are those of `ctl`.
 constexpr std::uint32_t exit_not_found = 3;
@@ -97,10 +100,11 @@ std::string name_in(const std::string& path) { return path.substr(path.rfind('/'
 /// What both directions share: scripts, pieces and their repetition.
 class guest_copy : public procedure {
  public:
-  guest_copy(std::string tenant_name, copy_end inside, const std::string& local)
+  guest_copy(const invocation& i, copy_end inside, const std::string& local)
       : inside_(std::move(inside)),
         local_(expand_home(local, home_directory())),
-        tenant_(std::move(tenant_name)) {}
+        stream_(i.stream),
+        tenant_(build::tenant_of(i)) {}
 
   task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
     auto got = result_of(r);
@@ -165,7 +169,8 @@ class guest_copy : public procedure {
 
   const copy_end inside_;
   std::string local_;
-  std::string unfinished_;  // a file in the guest
+  file_stream* const stream_;  // instead of that
+  std::string unfinished_;     // a file in the guest
   std::uint64_t size_ = 0;
   std::uint64_t done_ = 0;
 
@@ -190,6 +195,7 @@ class copy_into_guest final : public guest_copy {
   using guest_copy::guest_copy;
 
   task::step start(task_clock /*now*/) override {
+    if (stream_ != nullptr) return start_from_stream();
     file_ = unique_fd{::open(local_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
     if (!file_ || ::fstat(file_.get(), &was_) != 0) {
       const auto code = errno == ENOENT ? errc::not_found : errc::invalid_argument;
@@ -204,6 +210,16 @@ class copy_into_guest final : public guest_copy {
   }
 
  private:
+  /// A stream has neither name nor mode.
+  task::step start_from_stream() {
+    if (inside_.path.ends_with('/'))
+      return finish_with(make_error(errc::invalid_argument, "the file needs a name in the guest",
+                                    "such as " + inside_.vm + ":/tmp/app.conf"));
+    size_ = stream_->unread();
+    was_.st_mode = usual_mode;
+    return run(begin_script, {inside_.path, "", temporary_});
+  }
+
   task::step script_ended(const std::string& printed) override {
     if (!target_.empty()) return copied(inside_.vm + ":" + target_);
     if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
@@ -213,27 +229,37 @@ class copy_into_guest final : public guest_copy {
     return next_piece();
   }
 
-  task::step next_piece() override {
-    std::string data(std::min<std::uint64_t>(guest_limits::piece_bytes, size_ - done_), '\0');
+  /// Nothing: it is not the file that it was.
+  [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
+    std::string data(bytes, '\0');
     struct stat is {};
     const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(done_));
     if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &is) != 0 ||
         is.st_mtim.tv_sec != was_.st_mtim.tv_sec || is.st_mtim.tv_nsec != was_.st_mtim.tv_nsec)
+      return std::nullopt;
+    return data;
+  }
+
+  task::step next_piece() override {
+    const auto bytes = std::min<std::uint64_t>(guest_limits::piece_bytes, size_ - done_);
+    if (!data_) data_ = stream_ != nullptr ? stream_->take(bytes) : read_local(bytes);
+    if (!data_ && stream_ != nullptr) return wait_for_stream();
+    if (!data_)
       return fail(make_error(errc::conflict, local_ + " has changed while it was copied"));
-    if (data.empty()) {
+    if (data_->empty()) {
       const auto mode = was_.st_mode & mode_bits;
       const auto octal = std::to_string((mode >> 6U) * 100 + (mode >> 3U & 7U) * 10 + (mode & 7U));
       return run(end_script, {unfinished_, target_, octal});
     }
-    sent_ = data.size();
     pb::GuestFile piece;
     piece.set_path(unfinished_);
-    piece.set_data(std::move(data));
+    piece.set_data(*data_);
     return send(std::move(piece));
   }
 
   tl::expected<void, error> piece_ended(const pb::GuestPiece& /*piece*/) override {
-    done_ += sent_;
+    done_ += data_->size();
+    data_.reset();
     return {};
   }
 
@@ -241,7 +267,7 @@ class copy_into_guest final : public guest_copy {
   unique_fd file_;
   struct stat was_ {};
   std::string target_;
-  std::size_t sent_ = 0;
+  std::optional<std::string> data_;  // at done_, until the guest has it
 };
 
 class copy_out_of_guest final : public guest_copy {
@@ -251,7 +277,7 @@ class copy_out_of_guest final : public guest_copy {
   task::step start(task_clock /*now*/) override {
     namespace fs = std::filesystem;
     std::error_code unknown;
-    if (fs::is_directory(local_, unknown))
+    if (stream_ == nullptr && fs::is_directory(local_, unknown))
       local_ = (fs::path{local_} / name_in(inside_.path)).string();
     return run(look_script, {inside_.path});
   }
@@ -259,16 +285,17 @@ class copy_out_of_guest final : public guest_copy {
  private:
   /// A guest says the size, and gets no more room on this machine than it said.
   task::step script_ended(const std::string& printed) override {
-    std::error_code unknown;
-    const auto there = std::filesystem::status(local_, unknown);
-    if (local_.empty() || (exists(there) && !is_regular_file(there)))
-      return fail(make_error(errc::invalid_argument, local_ + " is not a regular file"));
     const auto* const last = printed.data() + printed.size();
     const auto size = std::from_chars(printed.data(), last, size_);
     unsigned mode = 0;
     if (size.ec != std::errc{} || size.ptr == last ||
         std::from_chars(size.ptr + 1, last, mode, 8).ec != std::errc{})
       return fail(make_error(errc::invalid_argument, "the guest has not said how large it is"));
+    if (stream_ != nullptr) return next_piece();
+    std::error_code unknown;
+    const auto there = std::filesystem::status(local_, unknown);
+    if (local_.empty() || (exists(there) && !is_regular_file(there)))
+      return fail(make_error(errc::invalid_argument, local_ + " is not a regular file"));
     if (exists(there)) mode = static_cast<unsigned>(there.permissions());
     file_.emplace(local_, mode & mode_bits, local_ + ".blixard-" + hex_digits(random_bits()));
     if (const auto begun = file_->begin(); !begun) return fail(begun.error());
@@ -282,6 +309,7 @@ class copy_out_of_guest final : public guest_copy {
 
   task::step next_piece() override {
     if (!is_over_ && wanted() != 0) {
+      if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
       pb::GuestFile piece;
       piece.set_path(inside_.path);
       piece.set_read_bytes(wanted());
@@ -289,6 +317,7 @@ class copy_out_of_guest final : public guest_copy {
     }
     if (size_ == 0 && !is_over_)
       return fail(make_error(errc::too_large, inside_.path + " has no size, and does not end"));
+    if (stream_ != nullptr) return copied(local_);
     if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
       return fail(placed.error());
     return copied(local_);
@@ -297,7 +326,12 @@ class copy_out_of_guest final : public guest_copy {
   tl::expected<void, error> piece_ended(const pb::GuestPiece& piece) override {
     const auto data = std::string_view{piece.data()}.substr(0, wanted());
     is_over_ = data.empty();
-    return file_->write(std::exchange(done_, done_ + data.size()), data);
+    const auto at = std::exchange(done_, done_ + data.size());
+    if (stream_ == nullptr) return file_->write(at, data);
+    // Without its size: a file may be shorter than it says, as those of /sys are.
+    if (at == 0) stream_->open(name_in(inside_.path), std::nullopt);
+    stream_->write(data);
+    return {};
   }
 
   std::optional<new_file> file_;
@@ -314,10 +348,9 @@ std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan) {
   const auto ends = ends_of_copy(plan.inv);
   if (!ends) return nullptr;  // as one request, which says what is wrong
   const auto& [from, to] = *ends;
-  const auto whose = build::tenant_of(plan.inv);
   if (from.vm.empty())
-    return within_time_limit(plan, std::make_unique<copy_into_guest>(whose, to, from.path));
-  return within_time_limit(plan, std::make_unique<copy_out_of_guest>(whose, from, to.path));
+    return within_time_limit(plan, std::make_unique<copy_into_guest>(plan.inv, to, from.path));
+  return within_time_limit(plan, std::make_unique<copy_out_of_guest>(plan.inv, from, to.path));
 }
 
 }  // namespace blixard::repl

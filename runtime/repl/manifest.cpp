@@ -11,6 +11,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/base/nesting.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
@@ -49,29 +50,32 @@ json json_of(const pb::Nic& nic) {
 
 // ---------------------------------------------------------------- from text
 
-std::string text_at(const json& j, const char* key) {
+/// The ordered kind looks through all keys for each new one.
+using unordered = nlohmann::json;
+
+std::string text_at(const unordered& j, const char* key) {
   const auto it = j.is_object() ? j.find(key) : j.end();
   return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
 }
 
-std::uint64_t number_at(const json& j, const char* key) {
+std::uint64_t number_at(const unordered& j, const char* key) {
   const auto it = j.is_object() ? j.find(key) : j.end();
   return it != j.end() && it->is_number_unsigned() ? it->get<std::uint64_t>() : 0;
 }
 
-std::uint64_t id_at(const json& j, const char* key) {
+std::uint64_t id_at(const unordered& j, const char* key) {
   const auto text = text_at(j, key);
   std::uint64_t id = 0;
   std::from_chars(text.data(), text.data() + text.size(), id, 16);
   return id;
 }
 
-json list_at(const json& j, const char* key) {
+unordered list_at(const unordered& j, const char* key) {
   const auto it = j.find(key);
-  return it != j.end() && it->is_array() ? *it : json::array();
+  return it != j.end() && it->is_array() ? *it : unordered::array();
 }
 
-manifest::file file_in(const json& j, std::string path, std::string disk) {
+manifest::file file_in(const unordered& j, std::string path, std::string disk) {
   return {.disk = std::move(disk),
           .path = std::move(path),
           .disk_bytes = number_at(j, "disk_bytes"),
@@ -81,16 +85,17 @@ manifest::file file_in(const json& j, std::string path, std::string disk) {
 }
 
 /// Beside FILE as that is called now, or else as it was called then.
-manifest::file attached_in(const json& j, const std::string& own, const std::string& disk) {
+manifest::file attached_in(const unordered& j, const std::string& own, const std::string& disk) {
   auto out = file_in(j, path_of_first_releases(own, disk), disk);
   if (out.id == 0) return out;
   out.path = path_beside(own, disk, out.id);
   const auto then = fs::path(text_at(j, "disk")).filename().string();
-  if (!then.empty() && ::access(out.path.c_str(), F_OK) != 0) out.path = in_folder_of(own, then);
+  if (!own.empty() && !then.empty() && ::access(out.path.c_str(), F_OK) != 0)
+    out.path = in_folder_of(own, then);
   return out;
 }
 
-pb::Restored machine_in(const json& j) {
+pb::Restored machine_in(const unordered& j) {
   pb::Restored out;
   out.set_uuid(uuid_of(text_at(j, "uuid")));
   for (const auto& one : list_at(j, "nics")) {
@@ -175,12 +180,7 @@ tl::expected<manifest, error> read_manifest(const std::string& path) {
 }
 
 tl::expected<manifest, error> parse_manifest(std::string_view text, const std::string& path) {
-  // What is deeper is no part of a VM, and would take the stack of who walks through it.
-  constexpr int depth_max = 16;
-  const auto is_shallow = [](int depth, json::parse_event_t, const json&) {
-    return depth <= depth_max;
-  };
-  const auto j = json::parse(text, is_shallow, false);
+  const auto j = unordered::parse(nests_too_deeply(text) ? "" : text, nullptr, false);
   if (!j.is_object() || !j.contains("spec"))
     return refuse(manifest_of(path) + " is missing, or does not contain the VM's settings",
                   "`image add NAME FILE` imports only the disk", errc::not_found);

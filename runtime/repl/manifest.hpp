@@ -45,7 +45,7 @@ struct manifest {
 [[nodiscard]] std::string text_of(const manifest& m);
 /// `path`: FILE. Errors: not_found, invalid_argument.
 [[nodiscard]] tl::expected<manifest, error> read_manifest(const std::string& path);
-/// The same of the text of FILE.json, whoever has written it.
+/// The same of the text of FILE.json, whoever has written it. Without a path it looks at no file.
 [[nodiscard]] tl::expected<manifest, error> parse_manifest(std::string_view text,
                                                            const std::string& path);
 /// Whether the files are those that it is about, by their sizes and first bytes. Errors: not_found,

@@ -1,6 +1,7 @@
 #include "runtime/repl/qcow2_file.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "messages/check.hpp"
 
@@ -33,6 +34,74 @@ bool is_zero(std::string_view bytes) {
   return std::ranges::all_of(bytes, [](char c) { return c == '\0'; });
 }
 
+std::uint64_t first_entries(std::uint64_t disk_bytes) {
+  return parts(parts(disk_bytes, cluster), entries);
+}
+
+struct header_facts {
+  std::uint64_t disk_bytes = 0;
+  std::uint64_t id = 0;
+  std::uint64_t first_at = 0;   // cluster of the L1 table
+  std::uint64_t counts_at = 0;  // of the refcount table
+  std::uint64_t counts_clusters = 0;
+};
+
+std::string header_of(const header_facts& at) {
+  std::string header{magic};
+  constexpr unsigned cluster_bits = 16;
+  add(header, 3, 4);  // version
+  add(header, 0, 8);  // no backing file
+  add(header, 0, 4);
+  add(header, cluster_bits, 4);
+  add(header, at.disk_bytes, 8);
+  add(header, 0, 4);  // not encrypted
+  add(header, first_entries(at.disk_bytes), 4);
+  add(header, at.first_at * cluster, 8);
+  add(header, at.counts_at * cluster, 8);
+  add(header, at.counts_clusters, 4);
+  add(header, 0, 4);  // no snapshots inside
+  add(header, 0, 8);
+  add(header, 0, 8);  // no features
+  add(header, 0, 8);
+  add(header, 0, 8);
+  add(header, 4, 4);  // counts of 2^4 bits
+  add(header, header_bytes, 4);
+  add(header, our_extension, 4);
+  add(header, sizeof at.id, 4);
+  add(header, at.id, sizeof at.id);
+  header.resize(cluster);  // zeroes end the extensions
+  return header;
+}
+
+/// Every cluster of the file is used once, those of the counts themselves included.
+struct refcounts {
+  explicit refcounts(std::uint64_t other_clusters) {
+    for (std::uint64_t before = UINT64_MAX; before != blocks;) {
+      before = blocks;
+      table_clusters = std::max<std::uint64_t>(1, parts(blocks, entries));
+      all = other_clusters + blocks + table_clusters;
+      blocks = parts(all, counts);
+    }
+  }
+  std::uint64_t blocks = 0;
+  std::uint64_t table_clusters = 0;
+  std::uint64_t all = 0;  // clusters of the file
+};
+
+std::string refcount_block(std::uint64_t block, std::uint64_t all) {
+  std::string bytes;
+  for (std::uint64_t i = 0; i < counts; ++i) add(bytes, block * counts + i < all ? 1 : 0, 2);
+  return bytes;
+}
+
+/// Cluster `n` of a table whose entries are entry_of(place), asked for in ascending order.
+template <class Entry>
+std::string part_of_table(std::uint64_t n, const Entry& entry_of) {
+  std::string bytes;
+  for (std::uint64_t i = 0; i < entries; ++i) add(bytes, entry_of(n * entries + i), 8);
+  return bytes;
+}
+
 }  // namespace
 
 qcow2_file::done qcow2_file::write(std::uint64_t at, std::string_view bytes) {
@@ -63,30 +132,21 @@ qcow2_file::done qcow2_file::write_table(const std::vector<std::uint64_t>& value
   return write(at, bytes);
 }
 
-/// Every cluster of the file is used once, those of the counts themselves included.
 qcow2_file::done qcow2_file::write_counts(std::uint64_t& table, std::uint64_t& table_clusters) {
-  std::uint64_t blocks = 0;
-  std::uint64_t all = 0;
-  for (std::uint64_t before = UINT64_MAX; before != blocks;) {
-    before = blocks;
-    table_clusters = std::max<std::uint64_t>(1, parts(blocks, entries));
-    all = next_ + blocks + table_clusters;
-    blocks = parts(all, counts);
-  }
+  const refcounts needed(next_);
+  table_clusters = needed.table_clusters;
   std::vector<std::uint64_t> where;
-  for (std::uint64_t block = 0; block < blocks; ++block) {
-    std::string bytes;
-    for (std::uint64_t i = 0; i < counts; ++i) add(bytes, block * counts + i < all ? 1 : 0, 2);
+  for (std::uint64_t block = 0; block < needed.blocks; ++block) {
     where.push_back(next_ * cluster);
-    if (auto written = write(next_++, bytes); !written) return written;
+    if (auto written = write(next_++, refcount_block(block, needed.all)); !written) return written;
   }
   auto written = write_table(where, table);
-  CHECK_EQ(next_, all);
+  CHECK_EQ(next_, needed.all);
   return written;
 }
 
 qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
-  std::vector<std::uint64_t> first(parts(parts(disk_bytes, cluster), entries));
+  std::vector<std::uint64_t> first(first_entries(disk_bytes));
   for (const auto& [place, table] : tables_) {
     std::uint64_t at = 0;
     if (auto written = write_table(table, at); !written) return written;
@@ -97,31 +157,69 @@ qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
   std::uint64_t counts_clusters = 0;
   if (auto written = write_table(first, first_at); !written) return written;
   if (auto written = write_counts(counts_at, counts_clusters); !written) return written;
-  std::string header{magic};
-  constexpr unsigned cluster_bits = 16;
-  add(header, 3, 4);  // version
-  add(header, 0, 8);  // no backing file
-  add(header, 0, 4);
-  add(header, cluster_bits, 4);
-  add(header, disk_bytes, 8);
-  add(header, 0, 4);  // not encrypted
-  add(header, first.size(), 4);
-  add(header, first_at * cluster, 8);
-  add(header, counts_at * cluster, 8);
-  add(header, counts_clusters, 4);
-  add(header, 0, 4);  // no snapshots inside
-  add(header, 0, 8);
-  add(header, 0, 8);  // no features
-  add(header, 0, 8);
-  add(header, 0, 8);
-  add(header, 4, 4);  // counts of 2^4 bits
-  add(header, header_bytes, 4);
-  add(header, our_extension, 4);
-  add(header, sizeof id_, 4);
-  add(header, id_, sizeof id_);
-  header.resize(cluster);  // zeroes end the extensions
+  const auto header = header_of({.disk_bytes = disk_bytes,
+                                 .id = id_,
+                                 .first_at = first_at,
+                                 .counts_at = counts_at,
+                                 .counts_clusters = counts_clusters});
   if (auto written = write(0, header); !written) return written;
   return file_.end();
+}
+
+// ---------------------------------------------------------------- from its first byte on
+
+void qcow2_layout::add_data(std::uint64_t begin, std::uint64_t end) {
+  join({begin / cluster, parts(std::min(end, disk_bytes_), cluster)});
+  while (runs_.size() > runs_max) {
+    gap_max_ = 2 * gap_max_ + 1;
+    for (const auto& one : std::exchange(runs_, {})) join(one);
+  }
+}
+
+void qcow2_layout::join(run next) {
+  if (next.begin >= next.end) return;
+  if (runs_.empty() || next.begin > runs_.back().end + gap_max_) return runs_.push_back(next);
+  runs_.back().end = std::max(runs_.back().end, next.end);
+}
+
+void qcow2_layout::close() {
+  std::uint64_t data = 0;
+  for (const auto& one : runs_) {
+    data += one.end - one.begin;
+    for (auto table = one.begin / entries; table * entries < one.end; ++table)
+      if (tables_.empty() || tables_.back() != table) tables_.push_back(table);
+  }
+  const auto first_clusters =
+      std::max<std::uint64_t>(1, parts(first_entries(disk_bytes_), entries));
+  const refcounts needed(1 + first_clusters + tables_.size() + data);
+  counts_at_ = 1 + first_clusters;
+  blocks_at_ = counts_at_ + needed.table_clusters;
+  tables_at_ = blocks_at_ + needed.blocks;
+  data_at_ = tables_at_ + tables_.size();
+  placed_ = data_at_;
+  all_ = needed.all;
+}
+
+std::string qcow2_layout::next_of_head() {
+  if (next_ == data_at_) return {};
+  const auto at = next_++;
+  if (at == 0) return header_of({disk_bytes_, id_, 1, counts_at_, blocks_at_ - counts_at_});
+  if (at < counts_at_)
+    return part_of_table(at - 1, [this](std::uint64_t place) -> std::uint64_t {
+      const auto found = std::ranges::lower_bound(tables_, place);
+      if (found == tables_.end() || *found != place) return 0;
+      return (tables_at_ + static_cast<std::uint64_t>(found - tables_.begin())) * cluster |
+             only_here;
+    });
+  if (at < blocks_at_)
+    return part_of_table(at - counts_at_, [this](std::uint64_t block) {
+      return blocks_at_ + block < tables_at_ ? (blocks_at_ + block) * cluster : 0;
+    });
+  if (at < tables_at_) return refcount_block(at - blocks_at_, all_);
+  return part_of_table(tables_[at - tables_at_], [this](std::uint64_t place) {
+    while (run_ < runs_.size() && runs_[run_].end <= place) ++run_;
+    return run_ < runs_.size() && runs_[run_].begin <= place ? placed_++ * cluster | only_here : 0;
+  });
 }
 
 std::optional<qcow2_head> qcow2_head_of(std::string_view first) {

@@ -48,6 +48,51 @@ class qcow2_file {
   std::map<std::uint64_t, std::vector<std::uint64_t>> tables_;  // L2, by place in L1
 };
 
+/// Such a file for who cannot go back in it: its header and all tables, then the data. So it must
+/// be known beforehand where the disk has any.
+class qcow2_layout {
+ public:
+  /// Beyond it the smallest holes between runs count as data, too.
+  static constexpr std::size_t runs_max = 65'536;
+  /// Clusters of the disk.
+  struct run {
+    std::uint64_t begin = 0;
+    std::uint64_t end = 0;
+  };
+
+  qcow2_layout(std::uint64_t disk_bytes, std::uint64_t id) : disk_bytes_(disk_bytes), id_(id) {}
+
+  /// These bytes of the disk are no hole. @pre Ascending, and before close().
+  void add_data(std::uint64_t begin, std::uint64_t end);
+  void close();
+
+  // After close().
+  [[nodiscard]] std::uint64_t bytes() const noexcept { return all_ * qcow2_file::cluster_bytes; }
+  /// The file begins with these, a cluster at a time; empty: that was all.
+  [[nodiscard]] std::string next_of_head();
+  /// It goes on with these, whole and one after the other.
+  [[nodiscard]] const std::vector<run>& runs() const noexcept { return runs_; }
+
+ private:
+  void join(run next);
+
+  std::uint64_t disk_bytes_;
+  std::uint64_t id_;
+  std::vector<run> runs_;
+  std::uint64_t gap_max_ = 0;          // clusters between two runs that make them one
+  std::vector<std::uint64_t> tables_;  // L2, by their places in L1
+  // Clusters of the file; L1 begins at 1.
+  std::uint64_t counts_at_ = 0;
+  std::uint64_t blocks_at_ = 0;
+  std::uint64_t tables_at_ = 0;
+  std::uint64_t data_at_ = 0;
+  std::uint64_t all_ = 0;
+  // How far the head is.
+  std::uint64_t next_ = 0;
+  std::uint64_t placed_ = 0;  // the next cluster of data that a table gives out
+  std::size_t run_ = 0;
+};
+
 /// What the first bytes of such a file say, of ours or not.
 struct qcow2_head {
   static constexpr std::size_t bytes = 4096;

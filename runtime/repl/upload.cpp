@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "messages/limits.hpp"
+#include "runtime/base/entropy.hpp"
 #include "runtime/base/hash_text.hpp"
 #include "runtime/base/home.hpp"
 #include "runtime/base/system.hpp"
@@ -53,6 +54,12 @@ tl::expected<void, error> upload::open() {
   return {};
 }
 
+void upload::open(archive_reader& from, std::uint64_t bytes) {
+  archive_ = &from;
+  size_ = takes_ = bytes;
+  id_ = random_bits();
+}
+
 task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
   on_ = on;
   purpose_ = std::move(purpose);
@@ -94,12 +101,13 @@ std::optional<task::step> upload::on_reply(const reply& r) {
   } else if (!failed_) {
     failed_ = got;
   }
-  if (!failed_ && is_in_order_ && *sent_ < size_) return send_more();
+  if (!failed_ && is_in_order_ && *sent_ < size_)
+    return archive_ != nullptr ? send_next() : send_more();
   if (under_way_ > 0) return task::step{.what = task::step::kind::send};
   if (failed_ && is_passing(*failed_) && ++tries_ <= tries_max)
     return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
   if (failed_) return finish(std::move(*failed_));
-  if (done_ == size_ && is_changed())
+  if (done_ == size_ && archive_ == nullptr && is_changed())
     return finish(result_of(
         make_error(errc::conflict, path_ + " was changed while it was uploaded", "try again")));
   if (done_ < size_) return ask_how_far();
@@ -114,24 +122,50 @@ bool upload::is_changed() const {
          id_of(expand_home(path_, home_directory()), info) != id_;
 }
 
+request upload::piece_with(std::string data) {
+  pb::Query q;
+  auto& piece = *q.mutable_upload();
+  piece.set_id(id_);
+  piece.set_offset(*sent_);
+  *piece.mutable_purpose() = purpose_;
+  *sent_ += data.size();
+  piece.set_data(std::move(data));
+  ++under_way_;
+  return ask_node(q, on_, timeout_ms_);
+}
+
+task::step upload::send_next() {
+  // No next try can use what has been sent.
+  const auto give_up = [this](const error& why) {
+    auto out = finish_with(why);
+    out.send.push_back(end_on_node(purpose_.job(), on_));
+    return out;
+  };
+  if (*sent_ == taken_) {
+    auto piece = archive_->next(piece_bytes);
+    if (!piece) return give_up(piece.error());
+    awaits_archive_ = !*piece;
+    if (awaits_archive_) return wait_for_stream();
+    held_ = std::move(**piece);
+    taken_ += held_.size();
+  }
+  if (*sent_ + held_.size() != taken_)
+    return give_up(
+        make_error(errc::unavailable, "the node has lost a part of the upload", "try again"));
+  return send_one(piece_with(held_));
+}
+
 task::step upload::send_more() {
   task::step out{.what = task::step::kind::send};
-  for (; under_way_ < under_way_max && *sent_ < size_; ++under_way_) {
-    pb::Query q;
-    auto& piece = *q.mutable_upload();
-    piece.set_id(id_);
-    piece.set_offset(*sent_);
-    *piece.mutable_purpose() = purpose_;
-    auto& data = *piece.mutable_data();
-    data.resize(std::min<std::uint64_t>(piece_bytes, size_ - *sent_));
+  while (under_way_ < under_way_max && *sent_ < size_) {
+    std::string data(std::min<std::uint64_t>(piece_bytes, size_ - *sent_), '\0');
     const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(*sent_));
     if (n <= 0)
       return finish_with(
           make_error(errc::invalid_argument,
                      path_ + ": " + (n == 0 ? std::string{"has become shorter"} : system_text())));
     data.resize(static_cast<std::size_t>(n));
-    *sent_ += data.size();
-    out.send.push_back(ask_node(q, on_, timeout_ms_));
+    out.send.push_back(piece_with(std::move(data)));
   }
   out.progress = progress_text("uploading", subject_, done_, size_);
   return out;

@@ -11,6 +11,7 @@
 
 #include "messages/images.pb.h"
 #include "messages/unique_fd.hpp"
+#include "runtime/repl/backup_archive.hpp"
 #include "runtime/repl/procedure.hpp"
 
 namespace blixard::repl {
@@ -23,11 +24,14 @@ class upload {
 
   /// Errors: not_found, invalid_argument.
   [[nodiscard]] tl::expected<void, error> open();
+  /// Instead: it is the next disk of that archive, and has so many bytes. It is sent as it comes,
+  /// and only its last piece can be sent again.
+  void open(archive_reader& from, std::uint64_t bytes);
   /// `on`: which node; 0: the one that is asked. @pre open()
   [[nodiscard]] task::step start(node_id on, pb::Upload::Purpose purpose);
   /// Takes an answer. Nothing: it has ended, see end().
   [[nodiscard]] std::optional<task::step> on_reply(const reply& r);
-  [[nodiscard]] task::step on_timer() { return ask_how_far(); }
+  [[nodiscard]] task::step on_timer() { return awaits_archive_ ? send_next() : ask_how_far(); }
   /// Whether all of it is on node().
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
   [[nodiscard]] node_id node() const noexcept { return on_; }
@@ -37,6 +41,8 @@ class upload {
  private:
   [[nodiscard]] task::step ask_how_far();
   [[nodiscard]] task::step send_more();
+  [[nodiscard]] task::step send_next();
+  [[nodiscard]] request piece_with(std::string data);
   [[nodiscard]] bool is_changed() const;
   [[nodiscard]] std::optional<task::step> finish(command_result r);
 
@@ -44,6 +50,10 @@ class upload {
   const std::string path_;
   const std::uint32_t timeout_ms_;
   unique_fd file_;
+  archive_reader* archive_ = nullptr;  // instead
+  std::string held_;                   // the last piece of that
+  std::uint64_t taken_ = 0;            // up to its end
+  bool awaits_archive_ = false;
   std::uint64_t id_ = 0;
   std::uint64_t size_ = 0;
   std::uint64_t takes_ = 0;  // of these, without holes

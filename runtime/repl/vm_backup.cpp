@@ -1,10 +1,7 @@
 // `backup create`: a VM as files of this side, an ordinary qcow2 for each of its disks and beside
 // them what VM it was (manifest.hpp).
 //
-//   vm show ─► snapshot ─► its pieces, into files ─► the node forgets it ─► hashes ─► all files
-//   appear
-//
-// The guest waits for none of it: the snapshot is taken on its node before anything is sent.
+//   snapshot (backup_taking.hpp) ─► its pieces, into files ─► hashes ─► all files appear
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -12,13 +9,13 @@
 #include <optional>
 
 #include "messages/limits.hpp"
-#include "messages/vm_next.hpp"
 #include "runtime/base/entropy.hpp"
 #include "runtime/base/home.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/sha256.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/backup_taking.hpp"
 #include "runtime/repl/manifest.hpp"
 #include "runtime/repl/new_file.hpp"
 #include "runtime/repl/node_job.hpp"
@@ -32,11 +29,7 @@ namespace {
 using namespace build;
 namespace fs = std::filesystem;
 
-// As upload.cpp has it.
-constexpr std::uint64_t piece_bytes = 256 * limits::KiB;
-constexpr std::size_t under_way_max = 8;
-constexpr std::uint32_t try_again_ms = 1000;
-constexpr int tries_max = 30;
+constexpr std::size_t under_way_max = 8;  // as upload.cpp has it
 constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
                                  arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
@@ -97,85 +90,28 @@ checked check_place(const std::string& path) {
 
 // ---------------------------------------------------------------- the procedure
 
-class backup_create final : public procedure {
+class backup_create final : public backup_taking {
  public:
-  explicit backup_create(const procedure_plan& plan)
-      : inv_(plan.inv),
-        timeout_ms_(plan.timeout_ms),
-        job_("backup of " + plan.inv.args[0], timeout_ms_) {}
+  using backup_taking::backup_taking;
 
   task::step start(task_clock now) override {
-    manifest_.taken_ms = now.wall_ms;
     path_ = file_for(inv_, now.wall_ms);
     // Before anything is done for it: can it be written?
     if (auto begun = check_place(path_).and_then([&] { return begin_file({}); }); !begun)
       return finish_with(begun.error());
-    request_context c;
-    c.timeout_ms = timeout_ms_;
-    auto r = inv_.spec->build(inv_, c);
-    return r ? send_one(std::move(*r)) : finish_with(r.error());
-  }
-
-  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
-    switch (doing_) {
-      case work::vm:
-        return take_vm(result_of(r));
-      case work::snapshot:
-        if (auto next = job_.on_reply(r)) return std::move(*next);
-        given_out_ = which + 1;
-        return take_snapshot(job_.end());
-      case work::copy:
-        return take_piece(which, result_of(r));
-      case work::forget:
-        if (--to_forget_ > 0) return {.what = task::step::kind::send};
-        break;
-      case work::hash:
-        break;
-    }
-    if (!end_.ok()) return finish_with(std::move(end_));
-    doing_ = work::hash;
-    return hash_some();
-  }
-
-  task::step on_timer(task_clock /*now*/) override {
-    if (doing_ == work::hash) return hash_some();
-    return doing_ == work::snapshot ? job_.on_timer() : ask_pieces();
-  }
-
-  std::vector<request> last_words() override {
-    if (doing_ == work::snapshot) return job_.last_words();
-    return doing_ == work::copy || doing_ == work::forget ? what_forgets() : std::vector<request>{};
+    return backup_taking::start(now);
   }
 
  private:
-  enum class work : std::uint8_t { vm, snapshot, copy, forget, hash };
-
-  task::step take_vm(command_result got) {
-    if (!got.ok()) return finish_with(std::move(got));
-    auto vm = got.answer->vm();
-    take_next(vm);  // what it gets with its next start
-    manifest_.spec = vm.spec();
-    manifest_.had.set_uuid(vm.uuid());
-    *manifest_.had.mutable_nics() = vm.nics();
-    doing_ = work::snapshot;
-    pb::JobStart what;
-    auto& take = *what.mutable_snapshot();  // without a name it is nobody's but ours
-    take.set_tenant(tenant_of(inv_));
-    take.set_vm(inv_.args[0]);
-    return job_.start(std::move(what), {});
-  }
-
-  task::step take_snapshot(command_result got) {
-    if (!got.ok()) return finish_with(std::move(got));
-    image_ = got.answer->images().items(0);
-    manifest_.frozen = image_.source().frozen();
-    on_ = got.node;
-    end_ = std::move(got);
-    doing_ = work::copy;
+  task::step begin_copy(std::size_t which) override {
+    given_out_ = which;
     return begin_disk();
   }
 
-  [[nodiscard]] const pb::ImageFile& disk() const { return image_.files(disk_); }
+  task::step give_up(command_result why) {
+    files_.clear();
+    return forget(std::move(why));
+  }
 
   tl::expected<void, error> begin_file(const std::string& disk) {
     const auto id = random_bits();
@@ -190,21 +126,12 @@ class backup_create final : public procedure {
   task::step begin_disk() {
     next_ = 0;
     if (disk_ != 0)
-      if (auto begun = begin_file(disk().disk()); !begun) return forget(result_of(begun.error()));
-    return ask_pieces();
-  }
-
-  [[nodiscard]] pb::Query read_at(const pb::ImageFile& file, std::uint64_t offset) const {
-    pb::Query q;
-    auto& read = *q.mutable_file_read();
-    read.set_hash(file.hash());
-    read.set_offset(offset);
-    read.set_bytes(piece_bytes);
-    return q;
+      if (auto begun = begin_file(disk().disk()); !begun) return give_up(result_of(begun.error()));
+    return go_on();
   }
 
   /// Several are under way, and answered in any order: a busy node refuses the last ones first.
-  task::step ask_pieces() {
+  task::step go_on() override {
     task::step out{.what = task::step::kind::send};
     while (asked_.size() < under_way_max && (!again_.empty() || next_ < disk().bytes())) {
       auto at = next_;
@@ -215,14 +142,14 @@ class backup_create final : public procedure {
         again_.pop_back();
       }
       asked_.emplace(given_out_++, at);
-      out.send.push_back(ask_node(read_at(disk(), at), on_, timeout_ms_));
+      out.send.push_back(ask_its_node(read_at(disk(), at)));
     }
     out.progress = progress_text("receiving", "backup of " + inv_.args[0],
                                  std::min(asked_.begin()->second, disk().bytes()), disk().bytes());
     return out;
   }
 
-  task::step take_piece(std::size_t which, command_result got) {
+  task::step take_piece(std::size_t which, command_result got) override {
     const auto at = asked_.extract(which).mapped();
     if (got.ok()) {
       tries_ = 0;
@@ -234,9 +161,9 @@ class backup_create final : public procedure {
     }
     const bool waits = failed_ || !again_.empty();  // for all answers
     if (waits && !asked_.empty()) return {.what = task::step::kind::send};
-    if (failed_) return forget(std::move(*failed_));
+    if (failed_) return give_up(std::move(*failed_));
     if (waits) return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
-    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : ask_pieces();
+    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : go_on();
   }
 
   /// Its data may begin behind what was asked for: there is a hole.
@@ -260,32 +187,11 @@ class backup_create final : public procedure {
     manifest_.files.back().disk_bytes = disk().disk_bytes();
     manifest_.files.back().bytes = files_.back()->bytes();
     if (done && ++disk_ < image_.files_size()) return begin_disk();
-    return forget(done ? std::move(end_) : result_of(done.error()));
-  }
-
-  /// Who asks for what lies behind the end of a snapshot has read it.
-  [[nodiscard]] std::vector<request> what_forgets() const {
-    std::vector<request> out;
-    for (const auto& one : image_.files()) {
-      auto q = read_at(one, one.bytes());
-      q.mutable_file_read()->set_gives_up(disk_ < image_.files_size());
-      out.push_back(ask_node(q, on_, timeout_ms_));
-    }
-    return out;
-  }
-
-  /// Whatever came of it, the node may forget the snapshot. Without that it does so after a while.
-  task::step forget(command_result end) {
-    end_ = std::move(end);
-    if (!end_.ok()) files_.clear();
-    doing_ = work::forget;
-    task::step out{.what = task::step::kind::send, .send = what_forgets()};
-    to_forget_ = out.send.size();
-    return out;
+    return done ? forget(std::move(end_)) : give_up(result_of(done.error()));
   }
 
   /// As it is on the disk here. In turns: it may take minutes.
-  task::step hash_some() {
+  task::step conclude() override {
     auto& file = *files_[hashed_];
     std::string some(limits::MiB, '\0');
     for (const auto until = at_ + hashed_at_once; at_ < until;) {
@@ -332,28 +238,24 @@ class backup_create final : public procedure {
     return done;
   }
 
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
-  std::string path_;                                // of its own disk
-  manifest manifest_;                               // of `files_`, in their order
-  std::vector<std::unique_ptr<qcow2_file>> files_;  // the last one is being written
-  work doing_ = work::vm;
-  node_job job_;
-  pb::Image image_;
-  node_id on_;  // that has it
-  int disk_ = 0;
+  std::string path_;  // of its own disk
+  std::vector<std::unique_ptr<qcow2_file>>
+      files_;                                   // as the manifest's; the last one is being written
   std::uint64_t next_ = 0;                      // to ask for
   std::size_t given_out_ = 0;                   // requests so far
   std::map<std::size_t, std::uint64_t> asked_;  // pieces that are under way, by request
   std::vector<std::uint64_t> again_;            // to be asked for again
   std::optional<command_result> failed_;
   int tries_ = 0;
-  std::size_t to_forget_ = 0;
   std::size_t hashed_ = 0;  // files
   std::uint64_t at_ = 0;    // of the next one
   sha256 hash_;
-  command_result end_;
 };
+
+std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
+  if (plan.inv.stream != nullptr) return within_time_limit(plan, make_backup_stream(plan));
+  return within_time_limit(plan, std::make_unique<backup_create>(plan));
+}
 
 }  // namespace
 
@@ -361,10 +263,7 @@ const noun& backup_noun() {
   static const noun all{
       .commands = {{"backup", "create", create_args, backup_flags,
                     "save a VM in a local file, while it runs, with its settings in FILE.json",
-                    "backup create web web.qcow2", action::request, create,
-                    [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
-                      return within_time_limit(plan, std::make_unique<backup_create>(plan));
-                    }},
+                    "backup create web web.qcow2", action::request, create, make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,
                     "create a VM from such a file", "backup restore web.qcow2 web2",
                     action::request, backup_restore, make_backup_restore}},

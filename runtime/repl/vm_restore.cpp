@@ -11,6 +11,7 @@
 #include "runtime/base/home.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/repl/backup_archive.hpp"
 #include "runtime/repl/manifest.hpp"
 #include "runtime/repl/node_job.hpp"
 #include "runtime/repl/upload.hpp"
@@ -149,21 +150,22 @@ class backup_restore final : public procedure {
   explicit backup_restore(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        job_("backup " + plan.inv.args[0], timeout_ms_) {}
+        job_("backup " + plan.inv.args[0], timeout_ms_) {
+    if (inv_.stream != nullptr) archive_.emplace(*inv_.stream);
+  }
 
   task::step start(task_clock /*now*/) override {
-    const auto read = [&]() -> tl::expected<void, error> {
-      if (const auto typed = inv_.spec->build(inv_, {}); !typed)
-        return tl::unexpected(typed.error());
-      auto found = read_manifest(expand_home(inv_.args[0], home_directory()));
-      if (!found) return tl::unexpected(found.error());
-      manifest_ = std::move(*found);
-      auto vm = vm_of(inv_, manifest_);
-      if (!vm) return tl::unexpected(vm.error());
-      create_ = std::move(*vm);
-      return check_files(manifest_).and_then([&] { return open_files(); });
-    };
-    if (const auto ready = read(); !ready) return finish_with(ready.error());
+    if (const auto typed = inv_.spec->build(inv_, {}); !typed) return finish_with(typed.error());
+    auto found = archive_ ? archive_->begin()
+                          : archive_reader::read<manifest>{
+                                read_manifest(expand_home(inv_.args[0], home_directory()))};
+    if (!found) return finish_with(found.error());
+    if (!*found) return wait_for_stream();
+    manifest_ = std::move(**found);
+    auto vm = vm_of(inv_, manifest_);
+    if (!vm) return finish_with(vm.error());
+    create_ = std::move(*vm);
+    if (const auto opened = open_files(); !opened) return finish_with(opened.error());
     pb::Query q;
     q.mutable_vm_show()->set_tenant(create_.spec().tenant());
     q.mutable_vm_show()->set_name(create_.spec().name());
@@ -192,7 +194,8 @@ class backup_restore final : public procedure {
     return finish_with(std::move(end_));
   }
 
-  task::step on_timer(task_clock /*now*/) override {
+  task::step on_timer(task_clock now) override {
+    if (doing_ == work::name) return start(now);
     return doing_ == work::job ? job_.on_timer() : files_[sent_].on_timer();
   }
 
@@ -211,10 +214,15 @@ class backup_restore final : public procedure {
 
   /// Each is sent from the file that was looked at, whatever its name leads to by then.
   tl::expected<void, error> open_files() {
+    if (auto ok = archive_ ? checked{} : check_files(manifest_); !ok) return ok;
     std::string all;
     for (const auto& f : manifest_.files) {
       const auto what = f.disk.empty() ? create_.spec().name() : f.disk;
-      if (auto ok = files_.emplace_back("disk " + what, f.path, timeout_ms_).open(); !ok) return ok;
+      auto& file = files_.emplace_back("disk " + what, f.path, timeout_ms_);
+      if (archive_)
+        file.open(*archive_, f.bytes);
+      else if (auto ok = file.open(); !ok)
+        return ok;
       all += std::to_string(files_.back().id()) + "/";
     }
     // Another tenant's image is not seen, but its name is taken.
@@ -291,6 +299,7 @@ class backup_restore final : public procedure {
   task::step send_next() {
     const auto on = files_[sent_].node();
     if (++sent_ < files_.size()) return files_[sent_].start(on, job_.purpose_of(image_to_add()));
+    if (archive_) manifest_ = archive_->about();  // with its hashes
     doing_ = work::job;
     pb::JobStart what;
     auto& wanted = *what.mutable_image();
@@ -348,6 +357,7 @@ class backup_restore final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
+  std::optional<archive_reader> archive_;  // instead of files of this side
   manifest manifest_;
   pb::VmCreate create_;
   pb::Image image_;

@@ -68,7 +68,8 @@ class OneNode(SharedCluster):
         known = {"name": "full", "node": 1, "disk": "data", "image": "tiny", "key": "-k", "tenant": "acme"}
         for path, methods in self.api.description()["paths"].items():
             if "get" not in methods or path in Api.tried or path in ("/v1/event/follow", "/v1/vm/console",
-                                                                     "/v1/cluster/backup"):
+                                                                     "/v1/cluster/backup", "/v1/backup/create",
+                                                                     "/v1/vm/copy"):
                 continue
             with self.subTest(path):
                 members = {p["name"]: known.get(p["name"], 1) for p in methods["get"]["parameters"] if p["required"]}
@@ -183,7 +184,8 @@ class OneNode(SharedCluster):
         self.is_refused(self.api.post("vm/create", ssh_key=str(secret), **guest), 400, "invalid_argument",
                         "no public key")
         self.is_refused(self.api.post("image/add", image="x", url=str(secret)), 400, "invalid_argument", "https://")
-        self.is_refused(self.api.post("backup/create", file=str(self.folder / "made")), 501, "unsupported")
+        self.is_refused(self.api.get("backup/create", vm="x", file=str(self.folder / "made")), 400, "invalid_argument")
+        self.is_refused(self.api.get("vm/copy", **{"from": str(secret)}), 400, "invalid_argument", "one file in a VM")
         self.is_refused(self.api.get("cluster/backup", file=str(self.folder / "made")), 400, "invalid_argument")
         self.is_refused(self.api.post("source", file=str(secret)), 404, "not_found")
         self.assertEqual(list(self.folder.iterdir()), [secret])

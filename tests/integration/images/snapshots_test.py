@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """A running guest's disk is kept as it was: as a snapshot, as another VM, as a file elsewhere."""
+import hashlib
+import io
 import json
 import os
 import pathlib
@@ -7,11 +9,13 @@ import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
+from api import Api  # noqa: E402
 from harness import BIN, Case, environment, eventually, main  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
@@ -98,6 +102,42 @@ class Snapshots(Case):
         self.assertEqual(names, ["good"])
         cluster.ok("snapshot", "delete", "good")  # the clone has a disk of its own
         self.counts(cluster, "clone", self.said(cluster, "clone")[-1])
+
+    def test_a_backup_over_http_is_an_archive_of_the_files_of_the_command_line(self):
+        cluster = self.start(2)
+        cluster.ok("disk", "create", "data", "--size", "16M")
+        cluster.ok("disk", "attach", "data", "web")
+        eventually("it has both disks", lambda: len(cluster.ok("vm", "show", "web")["disks"]) == 2)
+        before = self.counts(cluster, "web", 3)[-1]
+        api = Api(next(n for n in cluster if n.number != cluster.ok("vm", "show", "web")["node"]).url)
+        self.addCleanup(api.close)
+        self.assertEqual(api.raw("GET", "/v1/backup/create?vm=nobody").status, 404)
+        got = eventually("it is saved", lambda: (a := api.raw("GET", "/v1/backup/create?vm=web")).status == 200 and a)
+        self.assertEqual(got.headers["Content-Disposition"], "attachment; filename=web.tar")
+        eventually("no node keeps the snapshot", lambda: not cluster.ok("task", "list")["tasks"])
+        subprocess.run(["tar", "-x"], input=got.body, cwd=self.folder, check=True)
+        about = json.loads((self.folder / "web.qcow2.json").read_text())
+        disks = [about, *about["attached"]]
+        self.assertEqual([disk["disk_bytes"] for disk in disks[1:]], [16 << 20])
+        for disk in disks:
+            subprocess.run(["qemu-img", "check", "-q", self.folder / disk["disk"]], check=True)
+            self.assertEqual(hashlib.sha256((self.folder / disk["disk"]).read_bytes()).hexdigest(), disk["sha256"])
+        cluster.ok("backup", "restore", str(self.folder / "web.qcow2"), "unpacked", "--stopped")
+
+        def restore(name, body):
+            return api.checked("backup/restore", "put", api.raw("PUT", f"/v1/backup/restore?vm={name}", body))
+        self.assertEqual(restore("copy", got.body).body["result"]["name"], "copy")
+        self.assertGreater(self.counts(cluster, "copy")[0], before)
+        packed = io.BytesIO()
+        with tarfile.open(fileobj=packed, mode="w") as archive:
+            for name in ("web.qcow2.json", *(disk["disk"] for disk in disks)):
+                archive.add(self.folder / name, name)
+        self.assertEqual(restore("packed&stopped", packed.getvalue()).status, 200)
+
+        damaged = got.body.replace(counting_disk.image()[:64], bytes(64))
+        self.assertIn("sha256", restore("damaged", damaged).body["error"]["message"])
+        self.assertIn("no whole tar archive", restore("cut", got.body[:-2048]).body["error"]["message"])
+        eventually("nothing stays of them", lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
 
     def test_a_backup_is_an_ordinary_file_and_becomes_a_vm_again(self):
         cluster = self.start(1)

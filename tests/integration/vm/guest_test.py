@@ -89,7 +89,7 @@ class Guest(Case):
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boots,
                       "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
         self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
-        for part in (self.commands, self.files, self.health, self.without_agent):
+        for part in (self.commands, self.files, self.files_over_http, self.health, self.without_agent):
             with self.subTest(part.__name__):
                 part()
 

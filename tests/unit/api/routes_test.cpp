@@ -38,8 +38,11 @@ TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {
   const std::set<std::string_view> of_terminals{"--yes", "--wide", "--follow", "--once"};
   for (const auto& r : routes()) {
     if (r.is != route::kind::call) continue;
+    const auto file = std::ranges::find_if(r.spec->args, [](const repl::arg_spec& a) {
+      return a.kind == repl::completes::file && !a.name.ends_with("URL");
+    });
     EXPECT_EQ(std::ranges::count(r.members, member::goes::argument, &member::to),
-              std::ssize(r.spec->args))
+              file - r.spec->args.begin())
         << r.path;
     for (const auto& f : r.spec->flags)
       EXPECT_EQ(std::ranges::count(r.members, f.name, &member::flag),
@@ -74,7 +77,12 @@ TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vm
   EXPECT_THAT(got->command.values("--ssh-key"), ElementsAre("the text", "text 2"));
   EXPECT_EQ(got->command.texts.at(got->command.value("--user-data").value()), "/etc/c");
   for (const auto* path : {"/v1/backup/create", "/v1/backup/restore", "/v1/vm/copy"})
-    EXPECT_EQ(route_at(path).is, route::kind::needs_files) << path;
+    for (const auto& r : routes())
+      EXPECT_TRUE(r.path != path || r.has_file() ||
+                  std::ranges::count(r.members, member::goes::argument, &member::to) == 0)
+          << path;
+  const auto& upload = *find_route("/v1/backup/restore", "PUT").value();
+  EXPECT_THAT(order_in_query(upload, "vm=b").value().command.args, ElementsAre("the body", "b"));
   EXPECT_THAT(refusal_of_body("/v1/image/add", R"({"image":"a","url":"/etc/a"})"),
               HasSubstr("must begin with http"));
 }
@@ -127,7 +135,7 @@ TEST(openapi, describes_every_route_and_refers_only_to_what_it_has) {
   const auto document = nlohmann::json::parse(openapi_text("1.2.3"));
   EXPECT_EQ(document.at("info").at("version"), "1.2.3");
   for (const auto& r : routes())
-    EXPECT_EQ(document.at("paths").contains(r.path), r.is != route::kind::needs_files) << r.path;
+    EXPECT_TRUE(document.at("paths").at(r.path).contains(r.method())) << r.path;
   const auto flat = document.flatten();
   for (const auto& one : flat.items()) {
     if (!one.key().ends_with("/$ref")) continue;

@@ -6,6 +6,7 @@
 
 #include "messages/proto.hpp"
 #include "runtime/api/answers.hpp"
+#include "runtime/api/call.hpp"
 #include "runtime/api/caller.hpp"
 #include "runtime/api/transfers.hpp"
 #include "tests/unit/shell/scripted_port.hpp"
@@ -239,6 +240,84 @@ TEST_F(served, an_upload_repeats_a_piece_and_leaves_nothing_when_its_client_fall
   EXPECT_EQ(client.answered.status, 408);
   work.reset();
   EXPECT_EQ(node.cancelled, 1);  // the last word, for whose answer nobody waits
+}
+
+/// `vm copy`, with a guest whose scripts end well.
+class copied : public served {
+ protected:
+  void begin(const char* method, const char* query, announced_body body = {}) {
+    const auto& by = *find_route("/v1/vm/copy", method).value();
+    work = make_call({.by = &by, .wanted = order_in_query(by, query).value(), .body = body}, node,
+                     client);
+    work->turn();
+  }
+  void script_prints(const std::string& text) {
+    pb::Answer a;
+    a.mutable_guest_output()->set_ended(true);
+    a.mutable_guest_output()->set_out(text);
+    node.answer(0, a);
+  }
+  void guest_has(const std::string& data) {
+    pb::Answer a;
+    a.mutable_guest_piece()->set_data(data);
+    node.answer(0, a);
+  }
+};
+
+TEST_F(copied, a_body_goes_into_a_guest_as_it_comes_and_a_lost_piece_again) {
+  begin("PUT", "to=db:/etc/a", {5, true});
+  EXPECT_EQ(client.out, "") << "the guest may refuse it";
+  script_prints("/etc/a");
+  EXPECT_THAT(client.out, HasSubstr("100 Continue"));
+  client.in = "abc";
+  work->turn();
+  EXPECT_TRUE(node.calls.empty());
+  client.in = "deGET /";
+  work->turn();
+  node.fail(0, errc::overloaded);
+  turn_later();
+  EXPECT_EQ(question().guest_file().data(), "abcde");
+  guest_has("");
+  EXPECT_EQ(*question().guest_exec().argv().rbegin(), "644");
+  script_prints("");
+  EXPECT_THAT(client.answered.body, HasSubstr(R"("file":"db:/etc/a","bytes":5)"));
+}
+
+TEST_F(copied, half_a_body_leaves_nothing_in_the_guest) {
+  begin("PUT", "to=db:/etc/a", {5});
+  script_prints("/etc/a");
+  client.now_ms += http_file::silence_max_ms - 2000;
+  turn_later();
+  EXPECT_EQ(client.answered.status, 0);
+  turn_later();
+  EXPECT_EQ(client.answered.status, 408);
+  work.reset();
+  EXPECT_EQ(node.cancelled, 1);  // the script that removes it
+}
+
+TEST_F(copied, a_file_leaves_a_guest_at_its_readers_pace_and_is_not_whole_if_it_breaks_off) {
+  begin("GET", "from=db:/tmp/a%22%0D%0Ab");
+  script_prints("9 644");
+  guest_has("abc");
+  EXPECT_THAT(client.answered.headers, HasSubstr("filename=a___b\r\n"));
+  turn_later();
+  EXPECT_TRUE(node.calls.empty());
+  EXPECT_EQ(std::exchange(client.out, {}), "3\r\nabc\r\n");
+  work->turn();
+  EXPECT_EQ(question().guest_file().offset(), 3U);
+  node.fail(0, errc::not_found);
+  EXPECT_TRUE(client.has_ended);
+  EXPECT_EQ(client.out, "");
+}
+
+TEST_F(copied, no_file_of_the_node_can_be_named) {
+  for (const auto& [method, query] :
+       {std::pair{"GET", "from=/etc/hostname"}, {"PUT", "to=/tmp/a"}, {"PUT", "to=db:/tmp/"}}) {
+    client.answered.status = 0;
+    begin(method, query);
+    EXPECT_EQ(client.answered.status, 400) << query;
+    EXPECT_TRUE(node.calls.empty());
+  }
 }
 
 TEST(kept_answers, the_oldest_go_beyond_their_number_and_their_bytes) {

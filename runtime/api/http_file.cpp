@@ -1,0 +1,86 @@
+#include "runtime/api/http_file.hpp"
+
+#include <algorithm>
+#include <sstream>
+#include <utility>
+
+#include "runtime/api/answers.hpp"
+
+namespace blixard::api {
+namespace {
+
+/// A guest's file may be called anything.
+std::string name_for_header(std::string_view name) {
+  constexpr std::size_t name_max_bytes = 200;
+  const auto is_odd = [](char c) {
+    return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' &&
+           c != '-';
+  };
+  std::string out{name.substr(0, name_max_bytes)};
+  std::ranges::replace_if(out, is_odd, '_');
+  return out;
+}
+
+}  // namespace
+
+std::optional<std::string> http_file::take(std::size_t bytes) {
+  if (std::exchange(body_.waits_to_continue, false)) client_.write("HTTP/1.1 100 Continue\r\n\r\n");
+  auto& come = client_.received();
+  const auto more = std::min(bytes - gathered_.size(), come.size());
+  gathered_.append(come, 0, more);
+  come.erase(0, more);
+  if (more != 0 || awaits_ != awaits::bytes) heard_ms_ = client_.now().mono_ms;
+  awaits_ = gathered_.size() < bytes ? awaits::bytes : awaits::nothing;
+  if (awaits_ == awaits::bytes) return std::nullopt;
+  body_.bytes -= bytes;
+  return std::exchange(gathered_, {});
+}
+
+void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) {
+  is_open_ = true;
+  is_chunked_ = !bytes;
+  client_.open_stream(
+      {.content_type = "application/octet-stream",
+       .headers =
+           (bytes ? "Content-Length: " + std::to_string(*bytes) : "Transfer-Encoding: chunked") +
+           "\r\nContent-Disposition: attachment; filename=" + name_for_header(name) +
+           "\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"});
+}
+
+bool http_file::has_room() {
+  awaits_ = client_.unsent() != 0 ? awaits::room : awaits::nothing;
+  return awaits_ == awaits::nothing;
+}
+
+void http_file::write(std::string_view bytes) {
+  if (bytes.empty()) return;  // such a chunk is the last one
+  if (!is_chunked_) return client_.write(bytes);
+  std::ostringstream size;
+  size << std::hex << bytes.size() << "\r\n";
+  client_.write(size.str());
+  client_.write(bytes);
+  client_.write("\r\n");
+}
+
+bool http_file::has_moved() const {
+  return awaits_ == awaits::bytes ? !client_.received().empty()
+                                  : awaits_ == awaits::room && client_.unsent() == 0;
+}
+
+bool http_file::is_silent() const {
+  return awaits_ == awaits::bytes && client_.received().empty() &&
+         client_.now().mono_ms >= heard_ms_ + silence_max_ms;
+}
+
+void http_file::close(bool is_whole) {
+  if (is_whole && is_chunked_) client_.write("0\r\n\r\n");
+  client_.end_stream();
+}
+
+http_answer body_is_late(std::string hint) {
+  return failure(make_error(errc::invalid_argument, "the rest of the body did not arrive in time",
+                            std::move(hint)),
+                 408);
+}
+
+}  // namespace blixard::api

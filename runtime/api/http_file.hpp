@@ -1,0 +1,58 @@
+// The body of a request, or of its answer, as the file of a command.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "runtime/api/exchange.hpp"
+#include "runtime/repl/file_stream.hpp"
+
+namespace blixard::api {
+
+/// What the head of a request says of its body, which comes by client_end::received().
+struct announced_body {
+  std::uint64_t bytes = 0;
+  bool waits_to_continue = false;  // `Expect: 100-continue`
+};
+
+class http_file final : public repl::file_stream {
+ public:
+  static constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
+
+  /// `client` outlives it.
+  explicit http_file(client_end& client, announced_body body = {}) : client_(client), body_(body) {}
+
+  [[nodiscard]] std::uint64_t unread() const override { return body_.bytes; }
+  [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override;
+  /// Without a size the answer comes in chunks. Either way no client takes a part for the whole.
+  void open(std::string_view name, std::optional<std::uint64_t> bytes) override;
+  [[nodiscard]] bool has_room() override;
+  void write(std::string_view bytes) override;
+
+  /// take() or has_room() has said "not yet", and is worth asking again.
+  [[nodiscard]] bool has_moved() const;
+  /// take() has waited for silence_max_ms, and nothing has come.
+  [[nodiscard]] bool is_silent() const;
+  [[nodiscard]] bool is_open() const noexcept { return is_open_; }
+  /// @pre is_open()
+  void close(bool is_whole);
+
+ private:
+  enum class awaits : std::uint8_t { nothing, bytes, room };
+
+  client_end& client_;
+  announced_body body_;
+  std::string gathered_;  // for the next take()
+  awaits awaits_ = awaits::nothing;
+  std::uint64_t heard_ms_ = 0;
+  bool is_open_ = false;
+  bool is_chunked_ = false;
+};
+
+/// The answer to who has fallen silent. `hint`: what was not done.
+[[nodiscard]] http_answer body_is_late(std::string hint);
+
+}  // namespace blixard::api
