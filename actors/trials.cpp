@@ -52,9 +52,9 @@ std::optional<error> trials::begin(const origin& from, const pb::Query& q,
   auto command = command_in(q, machine.inventory()->level);
   if (!command) return std::move(command.error());
   const std::lock_guard guard(lock_);
-  if (waiting_.size() >= waiting_max)
+  if (!waiting_.has_room(q.who().name()))
     return error{errc::overloaded, "too many dry runs are waiting on the leader", "try again", 200};
-  waiting_.push_back({from, std::move(*command), machine.view()});
+  waiting_.push(q.who().name(), {from, std::move(*command), machine.view()});
   if (!thread_.joinable()) thread_ = std::thread([this, router = to_.router] { work(router); });
   changed_.notify_one();
   return std::nullopt;
@@ -64,9 +64,7 @@ std::optional<trials::one> trials::next() {
   std::unique_lock guard(lock_);
   changed_.wait(guard, [this] { return ends_ || !waiting_.empty(); });
   if (ends_) return std::nullopt;
-  auto first = std::move(waiting_.front());
-  waiting_.pop_front();
-  return first;
+  return waiting_.pop();
 }
 
 void trials::work(const router_actor& router) {

@@ -1,25 +1,26 @@
 // Dry runs: what a command would be answered, found out by applying it to a copy of the state.
 //
 // The copy takes time and memory by the number of VMs, so one thread makes one at a time, away from
-// the loop. It is started with the first dry run.
+// the loop. It is started with the first dry run. Those who ask take turns.
 #pragma once
 
 #include <condition_variable>
 #include <cstddef>
-#include <deque>
 #include <mutex>
 #include <optional>
 #include <thread>
 
 #include "actors/links.hpp"
 #include "messages/cluster.pb.h"
+#include "runtime/base/fair_queue.hpp"
 #include "runtime/state/machine.hpp"
 
 namespace blixard::actors {
 
 class trials {
  public:
-  static constexpr std::size_t waiting_max = 64;  // two commands for several VMs
+  static constexpr std::size_t of_one_name_max = 64;  // two commands for several VMs
+  static constexpr std::size_t waiting_max = 4 * of_one_name_max;
 
   trials(const links& to, const shared_facts& facts) : to_(to), facts_(facts) {}
   /// Those that wait get no answer.
@@ -44,8 +45,8 @@ class trials {
   const shared_facts& facts_;
   std::mutex lock_;
   std::condition_variable changed_;
-  std::deque<one> waiting_;  // under lock_
-  bool ends_ = false;        // under lock_
+  fair_queue<one> waiting_{of_one_name_max, waiting_max};  // under lock_
+  bool ends_ = false;                                      // under lock_
   std::thread thread_;
 };
 

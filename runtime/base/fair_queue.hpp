@@ -1,0 +1,48 @@
+// A queue in which those who fill it take turns, and none of them can take all places. Pure.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <map>
+#include <string>
+#include <utility>
+
+namespace blixard {
+
+template <class Item>
+class fair_queue {
+ public:
+  fair_queue(std::size_t of_one_max, std::size_t of_all_max)
+      : of_one_max_(of_one_max), of_all_max_(of_all_max) {}
+
+  [[nodiscard]] bool empty() const noexcept { return size_ == 0; }
+  [[nodiscard]] bool has_room(const std::string& owner) const {
+    const auto own = by_owner_.find(owner);
+    return size_ < of_all_max_ && (own == by_owner_.end() || own->second.size() < of_one_max_);
+  }
+  /// @pre has_room(owner)
+  void push(const std::string& owner, Item item) {
+    by_owner_[owner].push_back(std::move(item));
+    ++size_;
+  }
+  /// The oldest of the next owner. @pre !empty()
+  [[nodiscard]] Item pop() {
+    auto turn = by_owner_.upper_bound(served_last_);
+    if (turn == by_owner_.end()) turn = by_owner_.begin();
+    served_last_ = turn->first;
+    auto first = std::move(turn->second.front());
+    turn->second.pop_front();
+    if (turn->second.empty()) by_owner_.erase(turn);
+    --size_;
+    return first;
+  }
+
+ private:
+  std::size_t of_one_max_;
+  std::size_t of_all_max_;
+  std::map<std::string, std::deque<Item>> by_owner_;
+  std::string served_last_;
+  std::size_t size_ = 0;
+};
+
+}  // namespace blixard
