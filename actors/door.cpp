@@ -196,13 +196,14 @@ frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame
   const int field = reads ? int{pb::Query::kWhoFieldNumber} : int{pb::Command::kWhoFieldNumber};
   const auto time = static_cast<std::uint64_t>(now_ms);
   const auto body = request.body().text();
-  const auto size = body.size() + state::size_of_bytes(field, signature.size()) +
+  const auto size = body.size() +
+                    (signature.empty() ? 0 : state::size_of_bytes(field, signature.size())) +
                     (reads ? 0 : state::size_of_varint(pb::Command::kTimeMsFieldNumber, time));
   auto memory = buffer::make(size);
   auto* const begin = memory->data();
   auto* to = std::copy(body.begin(), body.end(), reinterpret_cast<std::uint8_t*>(begin));
   if (!reads) to = state::write_varint(pb::Command::kTimeMsFieldNumber, time, to);
-  state::write_bytes(field, signature, to);
+  if (!signature.empty()) state::write_bytes(field, signature, to);
   return frame::make(request.header(), slice{std::move(memory), begin, size});
 }
 

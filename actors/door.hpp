@@ -71,8 +71,9 @@ void identify(const door_facts& facts, std::int64_t now_ms, visitor& v);
 [[nodiscard]] std::optional<error> why_not(const door_facts& facts, const visitor& v,
                                            const frame& request, state::subject about);
 
-/// The command or query with that pb::Who behind it. A command also gets this node's time in place
-/// of the client's: when tokens end must not be up to who makes them.
+/// The command or query with that pb::Who behind it, if there is one. A command also gets this
+/// node's time in place of the client's: when tokens end, and how long a VM stays in the trash,
+/// must not be up to a client's clock.
 [[nodiscard]] frame_ptr signed_by(std::string_view signature, std::int64_t now_ms,
                                   const frame& request);
 

@@ -160,6 +160,9 @@ void router::let_in(guest& g, arrival a, subject about) {
       a.frame = signed_admin(g.is_told ? &g.who : nullptr, std::move(a.frame));
     else if (g.is_told && !is_about_keys(about))
       a.frame = signed_by(g.signature, unix_time_ms(), *a.frame);
+    else if (!g.shown && is_command(kind) && about == subject::other &&
+             facts_.level >= state::rights_level)
+      a.frame = signed_by({}, unix_time_ms(), *a.frame);
     if (io_ != nullptr && a.frame->body().size() > io_->frame_max_bytes())
       return turn_away(a, make_error(errc::too_large, "the request is too long to be passed on"));
   }

@@ -152,6 +152,21 @@ TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
   EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
 }
 
+TEST_F(door, says_the_time_also_where_it_knows_no_names) {
+  state::testing::fixture open;
+  facts.rights.store(std::make_shared<const state::rights_view>(open.sm.for_doors()));
+  ++facts.rights_version;
+  tick();
+  inbound in{connection_id{9}};
+  in.frames.push_back(frame::make({.kind = frame_kind::command, .request = request_id{1}},
+                                  to_slice(written<pb::Command>("time_ms: 5 " + stop))));
+  caf::anon_send(to.router, std::move(in));
+  run();
+  ASSERT_EQ(proposed().size(), 1U);
+  EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
+  EXPECT_FALSE(proposed()[0].has_who());
+}
+
 TEST_F(door, lets_no_client_say_who_it_is) {
   EXPECT_FALSE(commands(client("alice"), stop + " who { node: 1 }"));
   EXPECT_EQ(asks(client("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
