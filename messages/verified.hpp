@@ -49,7 +49,8 @@ namespace blixard {
 [[nodiscard]] inline bool is_outvoted(const pb::Verified& found) noexcept {
   return found.copies_size() > 1 &&
          std::ranges::all_of(found.copies(), [&](const pb::Verified::Copy& c) {
-           return c.differing() != 0 && c.differing() == found.copies(0).differing() &&
+           return (c.earlier_ms() == 0 || c.earlier_node() == found.node()) && c.differing() != 0 &&
+                  c.differing() == found.copies(0).differing() &&
                   c.first_block() == found.copies(0).first_block();
          });
 }

@@ -25,7 +25,8 @@ std::string blocks_of(std::uint64_t n) {
 /// "node 2 is equal to node 1", "node 2 differs from node 1 in 3 blocks of 64 KiB, ...".
 std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
                          const node_names& names) {
-  const auto from = "node " + names.of(found.node());
+  const bool is_earlier = c.earlier_ms() != 0;
+  const auto from = "node " + names.of(is_earlier ? c.earlier_node() : found.node());
   std::string out = "node " + names.of(c.node());
   if (!is_flawed(c))
     return out + " is equal to " + from + (found.unreadable() == 0 ? "" : " in all other blocks");
@@ -38,6 +39,8 @@ std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
   if (c.unreadable() != 0)
     out +=
         (c.differing() != 0 ? ", and" : "") + (" cannot read all of " + blocks_of(c.unreadable()));
+  if (is_earlier)
+    return out + ", as found " + format_utc(c.earlier_ms()) + "; it was not in sync this time";
   return out + (c.repaired() ? "; repaired with the data of " + from : "; nothing was overwritten");
 }
 
@@ -217,7 +220,8 @@ void add_verify_json(const pb::NamedDisk& disk, json& to) {
                       {"differing_blocks", c.differing()},
                       {"more", c.more()},
                       {"unreadable_blocks", c.unreadable()},
-                      {"repaired", c.repaired()}});
+                      {"repaired", c.repaired()},
+                      {"found_ms", c.earlier_ms() != 0 ? c.earlier_ms() : found.time_ms()}});
   to["verified"] = !disk.has_verified() ? json(nullptr)
                                         : json{{"id", found.id()},
                                                {"time_ms", found.time_ms()},

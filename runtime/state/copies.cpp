@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "messages/doubt.hpp"
+#include "messages/verified.hpp"
 #include "messages/vm_copies.hpp"
 #include "runtime/base/planted_copies.hpp"
 
@@ -117,6 +119,36 @@ bool is_about_one_copy(pb::CopiesChange::What what) noexcept {
          what != pb::CopiesChange::REFIT;
 }
 
+/// What was found in a copy stays known while comparisons leave that copy out: when it catches up,
+/// it gets only what it has missed.
+void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& now) {
+  const auto is_left_out = [&](std::uint64_t node) {
+    return node != now.node() && copy_on(vm, node_id{node}) != nullptr &&
+           std::ranges::count(now.copies(), node, &pb::Verified::Copy::node) == 0;
+  };
+  const auto keep = [&](pb::Verified::Copy found, std::uint64_t node, std::uint64_t other) {
+    found.set_node(node);
+    found.set_earlier_node(other);
+    if (found.earlier_ms() == 0) found.set_earlier_ms(std::max<std::int64_t>(before.time_ms(), 1));
+    *now.add_copies() = std::move(found);
+  };
+  if (std::ranges::find_first_of(before.disks(), now.disks()) == before.disks().end()) return;
+  for (auto found : before.copies()) {
+    if (!is_flawed(found) || found.repaired()) continue;
+    const auto other = found.earlier_ms() != 0 ? found.earlier_node() : before.node();
+    if (is_left_out(found.node())) {
+      keep(found, found.node(), other);
+    } else if (found.node() == now.node() && found.differing() != 0 && is_left_out(other)) {
+      found.clear_unreadable();  // the VM has moved to the copy that differed
+      keep(found, other, now.node());
+    }
+  }
+  if (before.unreadable() == 0 || !is_left_out(before.node())) return;
+  pb::Verified::Copy unread;
+  unread.set_unreadable(before.unreadable());
+  keep(unread, before.node(), 0);
+}
+
 /// What a comparison says changes no copy, and holds whatever has been decided since.
 tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
                                     std::int64_t now_ms) {
@@ -132,11 +164,12 @@ tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
   }
   vm.clear_verifying();
   auto& found = *vm.mutable_verified();
-  found = news;
+  const auto before = std::exchange(found, news);
   found.set_time_ms(now_ms);
   found.set_node(change.node());
   found.clear_disks();
   for (const auto& disk : vm.disks()) found.add_disks(disk.id());
+  keep_unsettled(vm, before, found);
   return {};
 }
 

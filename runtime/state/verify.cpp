@@ -149,6 +149,7 @@ void note_verified(const at_work& w, pb::Vm& vm) {
   if (found.unreadable() != 0)
     note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
   for (const auto& c : found.copies()) {
+    if (c.earlier_ms() != 0) continue;  // that has been said
     const std::uint64_t repaired = c.repaired() ? 1 : 0;
     if (!is_flawed(c)) equal.add_n(c.node());
     if (c.unreadable() != 0)

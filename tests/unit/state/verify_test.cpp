@@ -115,6 +115,34 @@ TEST_F(verifying, nothing_is_repaired_from_a_copy_that_two_others_outvote) {
   EXPECT_EQ(code_of(verify("db", true)), errc::ok) << "of two copies either may be right";
 }
 
+TEST_F(verifying, a_difference_stays_known_while_its_copy_is_left_out) {
+  create_vm("three", GiB, 'k', 3);
+  run_well("three");
+  const auto own = f.vm("three").node();
+  const auto good = own % 3 + 1;
+  const auto bad = good % 3 + 1;
+  const auto finds = [&](const std::string& copies) {
+    const auto id = verify("three").disks().items(0).verifying().id();
+    const auto said = "copies_change { what: VERIFY vm: " + std::to_string(f.vm("three").id()) +
+                      " node: " + std::to_string(own) + " verified { id: " + std::to_string(id) +
+                      " copies { node: " + std::to_string(good) + " } " + copies + " } }";
+    f.clock_ms += 1000;
+    EXPECT_EQ(f.run(testing::from_text<pb::Command>(said)).message(), "");
+    return f.vm("three").verified();
+  };
+  const auto first = finds("copies { node: " + std::to_string(bad) + " differing: 3 }");
+  for (int again = 0; again < 2; ++again) {
+    const auto later = finds("");
+    ASSERT_EQ(later.copies_size(), 2);
+    EXPECT_EQ(later.copies(1).differing(), 3U);
+    EXPECT_EQ(later.copies(1).earlier_ms(), first.time_ms());
+    EXPECT_EQ(later.copies(1).earlier_node(), own);
+    EXPECT_TRUE(needs_attention(f.vm("three")));
+  }
+  EXPECT_EQ(finds("copies { node: " + std::to_string(bad) + " }").copies_size(), 2);
+  EXPECT_FALSE(needs_attention(f.vm("three")));
+}
+
 TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
   const auto plain = verify("db").disks().items(0).verifying();
   const auto repair = verify("db", true).disks().items(0).verifying();
