@@ -22,7 +22,7 @@ namespace {
 using namespace build;
 
 constexpr std::array trash_list_flags{limit, after, stale};
-constexpr std::array trash_delete_flags{deleted_id, tenant};
+constexpr std::array trash_delete_flags{deleted_id, yes, tenant};
 
 checked name_deleted(const invocation& i, pb::TrashRef& which) {
   if (auto ok = check_vm(i); !ok) return ok;
@@ -39,6 +39,37 @@ result trash_delete(const invocation& i, const request_context& c) {
   if (auto ok = name_deleted(i, *command.mutable_trash_delete()); !ok)
     return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
+}
+
+/// There is no way back from here: a person is asked.
+class trash_deletion final : public procedure {
+ public:
+  explicit trash_deletion(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock /*now*/) override {
+    if (const auto typed = trash_delete(inv_, {}); !typed) return finish_with(typed.error());
+    return {.what = task::step::kind::ask,
+            .question = "Delete " + inv_.args[0] + " for good, with its disks?"};
+  }
+  task::step on_choice(bool is_wanted, task_clock now) override {
+    if (!is_wanted) return finish_with(make_error(errc::cancelled, "nothing was done"));
+    return send_one(trash_delete(
+        inv_,
+        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
+  }
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    return finish_with(result_of(r));
+  }
+
+ private:
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+};
+
+std::unique_ptr<procedure> make_trash_deletion(const procedure_plan& plan) {
+  return asks_first(plan.inv, plan.who) ? std::make_unique<trash_deletion>(plan) : nullptr;
 }
 
 result trash_list(const invocation& i, const request_context& c) {
@@ -150,21 +181,22 @@ std::string undeleted_text(const command_result& r, const node_names& names) {
 }
 
 const noun& trash_noun() {
-  static const noun all{.commands = {{"trash", "list", no_args, trash_list_flags,
-                                      "list deleted VMs that can be taken back", "trash list",
-                                      action::request, trash_list},
-                                     {"trash", "delete", deleted_vm_arg, trash_delete_flags,
-                                      "delete a VM from the trash for good, with its disks",
-                                      "trash delete db", action::request, trash_delete}},
-                        .views = {{pb::Answer::kTrashFieldNumber,
-                                   [](const command_result& r, const invocation& inv, std::size_t) {
-                                     return trash_text(r.answer->trash(), inv.names());
-                                   },
-                                   [](const command_result& r, const invocation*) {
-                                     const auto& trash = r.answer->trash();
-                                     return page_json("vms", newest_first(trash), deleted_json,
-                                                      trash.truncated(), trash.next());
-                                   }}}};
+  static const noun all{
+      .commands = {{"trash", "list", no_args, trash_list_flags,
+                    "list deleted VMs that can be taken back", "trash list", action::request,
+                    trash_list},
+                   {"trash", "delete", deleted_vm_arg, trash_delete_flags,
+                    "delete a VM from the trash for good, with its disks", "trash delete db",
+                    action::request, trash_delete, make_trash_deletion}},
+      .views = {{pb::Answer::kTrashFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t) {
+                   return trash_text(r.answer->trash(), inv.names());
+                 },
+                 [](const command_result& r, const invocation*) {
+                   const auto& trash = r.answer->trash();
+                   return page_json("vms", newest_first(trash), deleted_json, trash.truncated(),
+                                    trash.next());
+                 }}}};
   return all;
 }
 

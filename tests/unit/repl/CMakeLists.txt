@@ -12,6 +12,6 @@ blixard_test(repl_cost_test SOURCES cost_test.cpp LINK blixard_repl)
 blixard_test(repl_histogram_test SOURCES histogram_test.cpp LINK blixard_cli)
 blixard_test(repl_first_boot_test SOURCES first_boot_test.cpp sums_test.cpp
   LINK blixard_repl nlohmann_json::nlohmann_json)
-blixard_test(repl_top_test SOURCES top_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)
 blixard_test(repl_policy_test SOURCES policy_test.cpp LINK blixard_repl)
+blixard_test(repl_top_test SOURCES keep_test.cpp top_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)
 blixard_test(repl_archive_test SOURCES backup_archive_test.cpp LINK blixard_repl)
