@@ -92,6 +92,13 @@ build::result figures_request(const invocation& i, const request_context& c) {
   return build::ask(query, i, c);
 }
 
+pb::Query figures_of(const pb::Vm& vm) {
+  pb::Query query;
+  query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
+  query.mutable_vm_figures()->set_name(vm.spec().name());
+  return query;
+}
+
 std::vector<std::string> list_of_nodes(const invocation& i) {
   std::vector<std::string> words{"node", "list"};
   if (i.has("--stale")) words.emplace_back("--stale");
@@ -212,6 +219,48 @@ std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
   return std::make_unique<top_of_all>(plan);
 }
 
+/// An earlier release does not know the question, and cannot pass it on to the VM's node.
+class vm_measuring final : public procedure {
+ public:
+  explicit vm_measuring(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    return send_one(figures_request(inv_, {.timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which == 1) return got.ok() ? ask_node_of(got.answer->vm(), now) : finish_with(got);
+    if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
+    if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
+    return finish_with(make_error(errc::unsupported,
+                                  "node " + inv_.names().of(node_) + ", which has VM '" +
+                                      inv_.args[0] +
+                                      "', runs an earlier release that measures nothing",
+                                  "update it: `node list` shows the versions"));
+  }
+
+ private:
+  task::step ask_node_of(const pb::Vm& vm, task_clock now) {
+    node_ = vm.node();
+    if (node_ == 0)
+      return finish_with(make_error(
+          errc::invalid_state, "VM '" + inv_.args[0] + "' is on no node, so it has no figures"));
+    return send_one(question_to(node_id{node_}, figures_of(vm), until_.left_ms(now)));
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  deadline until_;
+  std::uint64_t node_ = 0;
+};
+
+std::unique_ptr<procedure> make_vm_measuring(const procedure_plan& plan) {
+  return std::make_unique<vm_measuring>(plan);
+}
+
 /// The VM is shown whatever comes of the second question.
 class vm_showing final : public procedure {
  public:
@@ -229,10 +278,7 @@ class vm_showing final : public procedure {
     shown_ = result_of(r);
     if (!shown_.ok() || shown_.answer->vm().node() == 0) return finish_with(shown_);
     const auto& vm = shown_.answer->vm();
-    pb::Query query;
-    query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
-    query.mutable_vm_figures()->set_name(vm.spec().name());
-    return send_one(question_to(node_id{vm.node()}, std::move(query),
+    return send_one(question_to(node_id{vm.node()}, figures_of(vm),
                                 std::min(until_.left_ms(now), history_comes_ms)));
   }
 
@@ -273,7 +319,8 @@ command_spec vm_figures_command() {
           "show what a VM has used in the last hour and day",
           "vm figures web",
           action::request,
-          figures_request};
+          figures_request,
+          make_vm_measuring};
 }
 
 command_spec node_top_command() {

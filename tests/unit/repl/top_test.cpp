@@ -210,5 +210,22 @@ TEST(top, refreshes_on_a_terminal_only_and_not_with_a_mistake_in_it) {
   EXPECT_THAT(runs("vm top", {.json = true, .terminal = true}), ElementsAre());
 }
 
+TEST(vm_figures, asks_the_vms_node_itself_where_an_earlier_release_is_in_the_way) {
+  pb::Answer unknown;
+  unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
+  auto shown = test::good();
+  shown.mutable_vm()->set_node(3);
+  task t(test::command("vm figures web"), {}, 10'000);
+  const auto answer = [&t](const pb::Answer& a, std::size_t which) {
+    const auto bytes = a.SerializeAsString();
+    return t.on_reply(std::as_bytes(std::span(bytes)), {}, which);
+  };
+  ASSERT_EQ(t.start({}).send.size(), 1U);
+  ASSERT_EQ(answer(unknown, 0).send.size(), 1U);
+  EXPECT_EQ(answer(shown, 1).send.at(0).target, node_id{3});
+  EXPECT_EQ(answer(unknown, 2).result.value().failure.message,
+            "node 3, which has VM 'web', runs an earlier release that measures nothing");
+}
+
 }  // namespace
 }  // namespace blixard::repl
