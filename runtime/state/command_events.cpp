@@ -72,6 +72,23 @@ command_gist of_settings(const pb::ClusterSettings& set) {
   return out;
 }
 
+/// Of a list, how long it is.
+command_gist of_network(const pb::NetworkSet& set) {
+  using n = pb::Network;
+  const auto& network = set.network();
+  command_gist out{.about = {"network", {}, network.name()}};
+  const auto is_given = [&](int field) {
+    return std::ranges::count(set.fields(), static_cast<std::uint32_t>(field)) != 0;
+  };
+  if (is_given(n::kSubnetFieldNumber)) out.detail = network.subnet();
+  for (const auto& [field, value] : {std::pair{n::kNatFieldNumber, network.nat() ? 1 : 0},
+                                     {n::kDnsFieldNumber, network.dns_size()},
+                                     {n::kReservedFieldNumber, network.reserved_size()},
+                                     {n::kTenantsFieldNumber, network.tenants_size()}})
+    if (is_given(field)) add_setting(out, field, static_cast<std::uint64_t>(value));
+  return out;
+}
+
 command_gist of_access(const pb::AccessSet& set) {
   const std::uint64_t variant = set.forget()                  ? 3
                                 : set.role() != pb::ROLE_NONE ? 0
@@ -227,7 +244,7 @@ command_gist of_any(const machine::tables& t, const cmd& c) {
     case cmd::kImageDelete:
       return of_image_named(t, c.image_delete());
     case cmd::kNetworkSet:
-      return {.about = {"network", {}, c.network_set().network().name()}};
+      return of_network(c.network_set());
     case cmd::kRuleCreate:
       return {.about = {"rule", tenant_or_default(c.rule_create().to_tenant()),
                         c.rule_create().name()}};

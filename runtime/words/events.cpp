@@ -64,7 +64,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kImageDelete, 0, {"image.delete", "deleted", "delete it"}},
     {cmd::kImageDelete, 1, {"snapshot.delete", "deleted", "delete it"}},
     {cmd::kNetworkCreate, 0, {"network.create", "created", "create it"}},
-    {cmd::kNetworkSet, 0, {"network.set", "changed", "change it"}},
+    {cmd::kNetworkSet, 0, {"network.set", "changed&", "change&"}},
     {cmd::kNetworkDelete, 0, {"network.delete", "deleted", "delete it"}},
     {cmd::kRuleCreate, 0, {"rule.create", "created", "create it"}},
     {cmd::kRuleDelete, 0, {"rule.delete", "deleted", "delete it"}},
@@ -210,8 +210,25 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   return "--verify-every " + amount + "s";
 }
 
+std::string network_setting(std::uint64_t field, std::uint64_t value) {
+  using n = pb::Network;
+  if (field == n::kNatFieldNumber) return value != 0 ? "NAT to on" : "NAT to off";
+  return (field == n::kDnsFieldNumber        ? "DNS servers"
+          : field == n::kReservedFieldNumber ? "reserved addresses"
+                                             : "tenants") +
+         std::string{value == 0 ? " to none" : ""};
+}
+
+std::string network_settings_text(const reason& why) {
+  std::string out = why.names().empty() ? "" : " subnet to " + quote(why.names(0));
+  for (int i = 2; i + 1 < why.n_size(); i += 2)
+    out += (out.empty() ? " " : ", ") + network_setting(why.n(i), why.n(i + 1));
+  return out.empty() ? " settings" : out;
+}
+
 /// As the flags that give them.
 std::string settings_text(const reason& why) {
+  if (number_of(why, 0) == cmd::kNetworkSet) return network_settings_text(why);
   const auto one = number_of(why, 0) == cmd::kQuotaSet ? quota_setting : cluster_setting;
   std::string out;
   for (int i = 2; i + 1 < why.n_size(); i += 2) out += " " + one(why.n(i), why.n(i + 1));

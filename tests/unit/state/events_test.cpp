@@ -144,6 +144,10 @@ TEST_F(events, of_commands_say_what_was_done) {
        "image.add image i: added"},
       {"image_delete: 'i'", "image.delete image i: deleted"},
       {"network_create { name: 'n' subnet: '10.88.0.0/24' }", "network.create network n: created"},
+      {"network_set { network { name: 'n' subnet: '10.88.0.0/23' nat: false dns: '9.9.9.9' } "
+       "fields: [2, 4, 5, 6] }",
+       "network.set network n: changed subnet to '10.88.0.0/23', NAT to off, DNS servers, "
+       "reserved addresses to none"},
       {"network_delete: 'n'", "network.delete network n: deleted"},
       {"rule_create { name: 'r' to_tenant: 'shop' }", "rule.create rule r: created"},
       {"rule_delete: 'r'", "rule.delete rule r: deleted"},
