@@ -200,12 +200,24 @@ std::string majority_text(const pb::Forecast& f) {
   return "no: " + left + "; all VMs freeze, and none is placed until a majority is back";
 }
 
+/// "2 of no VM would be out of reach: data on node 2, shop/old on node 2"
+std::string lost_disks_text(const pb::Forecast& f, const node_names& names) {
+  if (f.disk_count() == 0) return {};
+  some_names some;
+  for (const auto& disk : f.disks())
+    some.add(printable(shown_name(disk.tenant(), disk.name())) + " on node " +
+             names.of(disk.from()));
+  return std::to_string(f.disk_count()) + " of no VM would be out of reach" +
+         (some.empty() ? "" : ": " + some.text());
+}
+
 std::string forecast_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& f = r.answer->forecast();
   const auto counts = counts_text(f, 0);
   text_fields head;
   head.add("majority", majority_text(f));
   head.add("vms", counts.empty() ? "no VM is affected" : counts);
+  head.add("disks", lost_disks_text(f, inv.names()));
   if (f.vms().empty()) return head.str();
   text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
   for (const auto& fate : f.vms())
@@ -255,6 +267,13 @@ view forecast_view() {
             const auto& f = r.answer->forecast();
             auto out = forecast_json(f);
             out["added"] = std::vector(f.added().begin(), f.added().end());
+            out["disk_count"] = f.disk_count();
+            out.update(list_json("disks", f.disks(), [](const pb::Fate& disk) {
+              return json{{"name", disk.name()},
+                          {"tenant", disk.tenant()},
+                          {"from", disk.from()},
+                          {"note", disk.note()}};
+            }));
             return out;
           }};
 }

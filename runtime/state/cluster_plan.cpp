@@ -53,6 +53,7 @@ class forecast_listing final : public listing {
  public:
   forecast_listing(const fleet& all, pb::WhatIf question, list_options options)
       : vms_(all.vms()),
+        disks_(all.loose_disks().items()),
         nodes_(all.inventory()),
         question_(std::move(question)),
         options_(std::move(options)) {
@@ -67,7 +68,7 @@ class forecast_listing final : public listing {
       if (!gather()) forecast_.emplace(nodes_, question_, std::move(concerned_));
       return true;
     }
-    if (forecast_->go_on()) return true;
+    if (forecast_->go_on() || look_at_disks(*answer_.mutable_forecast())) return true;
     write(*answer_.mutable_forecast());
     return false;
   }
@@ -91,6 +92,26 @@ class forecast_listing final : public listing {
     return seen > units_per_step;
   }
 
+  /// At some more of those that no VM has; each may take a placement. False: that was all.
+  bool look_at_disks(pb::Forecast& out) {
+    constexpr int disks_per_step = 16;
+    constexpr int disks_named_max = 100;
+    int seen = 0;
+    disks_.for_each_from(std::string_view{next_disk_}, [&](const disk_table::item& i) {
+      if (++seen > disks_per_step) {
+        next_disk_ = i.message->key();
+        return false;
+      }
+      auto fate = forecast_->fate_of_disk(*i.message);
+      if (!fate) return true;
+      out.set_disk_count(out.disk_count() + 1);
+      if (options_.of_asker.sees(fate->tenant()) && out.disks_size() < disks_named_max)
+        *out.add_disks() = std::move(*fate);
+      return true;
+    });
+    return seen > disks_per_step;
+  }
+
   void write(pb::Forecast& out) {
     out.mutable_counts()->Resize(pb::Fate::What_ARRAYSIZE, 0);
     std::size_t size = 0;
@@ -111,10 +132,12 @@ class forecast_listing final : public listing {
   }
 
   const vm_tree vms_;
+  const disk_table::tree disks_;
   const inventory nodes_;
   pb::WhatIf question_;
   const list_options options_;
   vm_id next_;  // where gather() goes on
+  std::string next_disk_;
   std::vector<vm_ptr> concerned_;
   std::optional<forecast> forecast_;
   pb::Answer answer_;

@@ -9,6 +9,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/planted.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/loose_copies.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/words/reasons.hpp"
@@ -40,7 +41,11 @@ pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
 
 void say_what_helps(const pb::Decision& verdict, const words::namer& names, pb::Fate& out) {
   *out.mutable_fixes() = verdict.fixes();
-  out.set_note(words::say_fixes(verdict.fixes(), limits::level, names));
+  // Its own sentence is that of a cluster that has never had a node.
+  const bool has_no_other =
+      verdict.fixes_size() == 1 && verdict.fixes(0).code() == pb::Why::ADD_NODE;
+  out.set_note(has_no_other ? "add a node: no other one runs VMs"
+                            : words::say_fixes(verdict.fixes(), limits::level, names));
 }
 
 }  // namespace
@@ -219,6 +224,30 @@ void forecast::lose(subject& vm) {
   if (!is_among(question_.fail(), vm.now().node())) return;
   play_.lose_node(vm.to_change());
   vm.lost_its_node = true;
+}
+
+std::optional<pb::Fate> forecast::fate_of_disk(const pb::NamedDisk& disk) const {
+  const auto is_left = [this](const pb::Disk::Copy& c) {
+    const auto* n = play_.nodes().find(node_id{c.node()});
+    return is_good(c) && n != nullptr && is_healthy(*n->facts);
+  };
+  const auto& copies = disk.disk().copies();
+  const auto good_among = [&](const auto& nodes) {
+    return std::ranges::find_if(
+        copies, [&](const auto& c) { return is_good(c) && is_among(nodes, c.node()); });
+  };
+  const auto drained = good_among(question_.drain());
+  const auto lost = drained != copies.end() ? drained : good_among(question_.fail());
+  if (lost == copies.end() || std::ranges::any_of(copies, is_left)) return std::nullopt;
+  if (lost == drained && can_get_a_copy(play_.nodes(), disk)) return std::nullopt;
+  pb::Fate out;
+  out.set_tenant(tenant_of_disk(disk));
+  out.set_name(disk.disk().name());
+  out.set_what(lost == drained ? pb::Fate::STAYS : pb::Fate::WAITS_FOR_DISK);
+  out.set_from(lost->node());
+  out.set_note(lost == drained ? "no other node can have a copy"
+                               : "no node that is left has an up-to-date copy");
+  return out;
 }
 
 std::vector<forecast::outcome> forecast::take() {

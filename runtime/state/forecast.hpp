@@ -4,7 +4,7 @@
 //
 // VMs have their turns by priority, and each takes its room, as with the leader (rehearsal.hpp). It
 // works on copies of the tables, in steps of one placement, so any thread can do it beside its
-// other work. Disks that no VM has are left where they are.
+// other work. Disks that no VM has are looked at last, each by itself.
 #pragma once
 
 #include <cstddef>
@@ -56,6 +56,8 @@ class forecast {
   };
   /// Once, at the end: those that get no node first, then the others, each by priority.
   [[nodiscard]] std::vector<outcome> take();
+  /// At the end, of a disk that no VM has. Nothing: a node that is left has it, or gets it.
+  [[nodiscard]] std::optional<pb::Fate> fate_of_disk(const pb::NamedDisk& disk) const;
   [[nodiscard]] std::span<const std::uint64_t> added() const noexcept { return added_; }
 
  private:

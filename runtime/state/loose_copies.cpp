@@ -160,6 +160,10 @@ void take_out(const at_work& w, const pb::NamedDisk& old, std::uint64_t node, pb
 
 }  // namespace
 
+bool can_get_a_copy(const inventory& in, const pb::NamedDisk& disk) {
+  return !disk.doubted() && node_for_copy(in, as_vm(disk));
+}
+
 std::optional<pb::CopyPlace> loose_copies_wanted(const inventory& in, const pb::NamedDisk& disk,
                                                  const pb::Vm* vm,
                                                  const std::function<bool(node_id)>& stays_away) {

@@ -16,6 +16,9 @@
 
 namespace blixard::state {
 
+/// Some node could be given one more.
+[[nodiscard]] bool can_get_a_copy(const inventory& in, const pb::NamedDisk& disk);
+
 /// What the leader asks for. `vm`: the one that the disk waits for (NamedDisk.waits_for), where it
 /// needs a copy wherever that has good ones; null: none. `stays_away`: of nodes that have been away
 /// for so long that others get their copies. Nothing: it is as it should be, or no node is left.

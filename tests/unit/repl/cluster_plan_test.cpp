@@ -119,5 +119,14 @@ TEST(a_vm, whose_group_is_spread_is_explained_by_zones) {
                         "  node 2: no zone, with 2 other VMs of its group; score 0.500\n"));
 }
 
+TEST(cluster_plan, names_disks_of_no_vm_that_would_be_out_of_reach) {
+  const auto bytes =
+      answer_of("forecast { disk_count: 2 disks { tenant: 'shop' name: 'old' from: 2 } }")
+          .SerializeAsString();
+  EXPECT_THAT(render_text(result_of(std::as_bytes(std::span(bytes))),
+                          test::command("cluster plan --fail 2")),
+              HasSubstr("2 of no VM would be out of reach: shop/old on node 2\n"));
+}
+
 }  // namespace
 }  // namespace blixard::repl

@@ -18,6 +18,7 @@
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/survey.hpp"
 #include "tests/unit/state/helpers.hpp"
+#include "tests/unit/state/named_disks.hpp"
 
 namespace blixard::state {
 namespace {
@@ -338,6 +339,40 @@ TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
     EXPECT_EQ(seen.counts(pb::Fate::NO_ROOM), 2U);
     EXPECT_FALSE(seen.truncated());
   }
+}
+
+TEST(a_forecast, of_the_only_node_does_not_say_that_there_is_none) {
+  led_cluster c{{4}};
+  c.has("web", "");
+  const auto plan = c.ask(from_text<pb::Query>("cluster_plan { fail: 1 }")).forecast();
+  EXPECT_EQ(plan.vms(0).note(), "add a node: no other one runs VMs");
+}
+
+using disks_in_a_plan = testing::named_disks;
+
+TEST_F(disks_in_a_plan, are_those_of_no_vm_that_no_node_is_left_with) {
+  if (testing::tested_level() < 2) GTEST_SKIP() << "there is no plan";
+  create_vm("db", testing::GiB, 'a', 1);
+  create_disk("data");
+  ASSERT_EQ(attach("data", "db").message(), "");
+  run_well("db");
+  ASSERT_EQ(act("db", pb::VM_DELETE).message(), "");
+  say_gone("db");
+  ASSERT_EQ(disk("data").copies_size(), 1);
+  for (int i = 0; i < 40; ++i) create_disk("a" + std::to_string(i));  // never used: on no node
+  const auto home = std::to_string(disk("data").copies(0).node());
+  const auto other = std::to_string(disk("data").copies(0).node() % 3 + 1);
+  const auto lost_by = [&](const std::string& question) {
+    const auto plan = f.ask(from_text<pb::Query>("cluster_plan { " + question + " }")).forecast();
+    std::string out;
+    for (const auto& one : plan.disks()) out += one.name() + " " + pb::Fate::What_Name(one.what());
+    EXPECT_EQ(plan.disk_count(), out.empty() ? 0U : 1U);
+    return out;
+  };
+  EXPECT_EQ(lost_by("fail: " + home), "data WAITS_FOR_DISK");
+  EXPECT_EQ(lost_by("fail: " + other), "");
+  EXPECT_EQ(lost_by("drain: " + home), "");
+  EXPECT_EQ(lost_by("drain: [1, 2, 3]"), "data STAYS");
 }
 
 TEST(the_survey, names_some_of_many_and_knows_when_it_is_old) {
