@@ -1,7 +1,7 @@
 // All snapshots that one node sends and receives, on top of chunks.hpp. Pure: what owns the
 // connections and the disk (the raft actor, the simulation) moves the bytes.
 //
-//   core's snapshot message -> start() -> pump(): chunks, in turns, within one limit of bytes
+//   core's snapshot message -> start() -> pump(): chunks, within one limit of bytes
 //   a chunk                 -> take()  -> what to answer, what to keep for a restart, and at last
 //                                         the whole
 //   its answer              -> answered(), then pump() again
@@ -29,8 +29,8 @@ class snapshots_out {
   /// A snapshot message of the core; another one to the same follower is forgotten. False: this
   /// very one is on its way already. Precondition: m.snapshot is not null.
   bool start(message m, std::uint64_t now_ns);
-  /// Calls send(const message&, const snapshot_chunk&) for each chunk that may go now: in turns, as
-  /// long as anybody may have one and the limit allows it.
+  /// Calls send(const message&, const snapshot_chunk&) for each chunk that may go now. Where the
+  /// limit does not allow a chunk for each follower, they have their turns snapshot by snapshot.
   template <class Send>
   void pump(std::uint64_t now_ns, const Send& send) {
     for (bool any = !all_.empty(); any;) {

@@ -6,6 +6,9 @@
 
 #include <deque>
 #include <string>
+#include <vector>
+
+#include "runtime/raft/snapshots.hpp"
 
 namespace blixard::raft {
 namespace {
@@ -249,6 +252,39 @@ TEST(byte_rate, zero_is_no_limit) {
   byte_rate limit(0);
   for (int i = 0; i < 1000; ++i) limit.spend(chunk_bytes, 5);
   EXPECT_TRUE(limit.allows(5));
+}
+
+TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot) {
+  snapshots_out out(chunk_bytes);  // one chunk a second
+  std::uint64_t now = 0;
+  std::uint64_t index = 7;
+  const auto wants_one = [&](node_id follower) {
+    message m{message_type::snapshot, node_id{1}, follower};
+    m.snapshot = make(3 * chunk_bytes, ++index, 'a');
+    EXPECT_TRUE(out.start(std::move(m), now));
+  };
+  for (const std::uint64_t id : {2, 3, 4}) wants_one(node_id{id});
+  std::string order;
+  for (; order.size() < 12 && now < 30'000 * ms; now += 100 * ms) {
+    std::vector<decoded_message> answers;
+    out.pump(now, [&](const message& head, const snapshot_chunk& chunk) {
+      if (!chunk.data.empty()) order += to_string(head.to);
+      auto& a = answers.emplace_back();
+      a.msg = head;
+      a.msg.from = head.to;
+      a.chunk.total = chunk.total;
+      a.chunk.offset = chunk.offset + chunk.data.size();
+    });
+    for (const auto& a : answers) out.answered(a, now);
+    // Each is behind again as soon as it has one.
+    node_id done;
+    out.finish(now, [&](node_id follower, report_kind kind) {
+      EXPECT_EQ(kind, report_kind::snapshot_ok);
+      done = follower;
+    });
+    if (done) wants_one(done);
+  }
+  EXPECT_EQ(order, "222333444222");
 }
 
 }  // namespace
