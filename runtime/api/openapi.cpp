@@ -115,6 +115,7 @@ json operation_of(const route& r, const result_schemas& results) {
            {"tags", json::array({r.spec->group.empty() ? "tools" : r.spec->group})},
            {"summary", follows ? "follow the events as they come" : r.spec->summary}};
   if (!follows) out["x-usage"] = repl::usage_of(*r.spec);
+  if (r.has_file()) out["x-file-argument"] = r.file_at;
   out["parameters"] = r.reads || uploads ? parameters_of(r)
                                          : json::array({reference_to("parameters/IdempotencyKey")});
   if (!r.reads)

@@ -2,6 +2,7 @@
 import { openCreate } from './actions/create.js';
 import { hostName, hosts, listFailure, tasks, vms } from './data/cluster.js';
 import { live, signOut, trouble } from './data/live.js';
+import { operates } from './data/rights.js';
 import { clock, number } from './lib/format.js';
 import { go, here, link, refine } from './lib/route.js';
 import { switchTheme } from './lib/theme.js';
@@ -52,8 +53,9 @@ const topBar = () => h('header.top',
     oninput: search,
   }), h('kbd', '/')),
   liveness(),
-  h('button.primary', { 'aria-label': 'Create VM', disabled: Boolean(trouble()), onclick: () => openCreate() },
-    icon('plus'), h('span', 'Create VM')));
+  operates() &&
+    h('button.primary', { 'aria-label': 'Create VM', disabled: Boolean(trouble()), onclick: () => openCreate() },
+      icon('plus'), h('span', 'Create VM')));
 
 function liveness() {
   const word = trouble() ? 'Not live' : listFailure() ? 'Behind' : 'Live';

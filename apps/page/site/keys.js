@@ -1,6 +1,7 @@
 // The keys that work everywhere, and the dialog that lists them.
 import { openCreate } from './actions/create.js';
 import { live } from './data/live.js';
+import { operates } from './data/rights.js';
 import { go, here, listLink, refine } from './lib/route.js';
 import { h, redraw } from './lib/view.js';
 import { focusConsole } from './parts/console.js';
@@ -12,7 +13,7 @@ const searchField = () => document.querySelector('.search').querySelector('input
 
 const KEYS = {
   '/': { does: 'find VMs', run: () => searchField().select() },
-  c: { does: 'create a VM', run: () => openCreate() },
+  c: { does: 'create a VM', run: () => operates() && openCreate() },
   ':': { does: 'run any command', run: openPalette },
   t: { does: 'type on the console of this VM', run: focusConsole },
   1: { does: 'overview', run: () => go('#/') },

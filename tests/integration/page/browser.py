@@ -111,6 +111,9 @@ class Browser:
         """Types over what is in a field."""
         self.call(self.find("input, textarea, select", label) + "/value", {"text": CONTROL + "a" + CONTROL + text})
 
+    def choose(self, label, file):
+        self.call(self.find("input", label) + "/value", {"text": str(file)})
+
     def fits(self):
         """Whether nothing sticks out at the side."""
         return self.run("return document.documentElement.scrollWidth <= arguments[0]", self.width)

@@ -14,8 +14,9 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import counting_disk  # noqa: E402
 from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE, Browser  # noqa: E402
-from harness import main  # noqa: E402
+from harness import eventually, main  # noqa: E402
 from scene import VMS, Scene  # noqa: E402
 
 PICTURES = "--pictures" in sys.argv
@@ -32,7 +33,7 @@ LOSE_FIRST_ANSWER = """
 class Stories(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
+        folder = cls.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-test."))
         cls.addClassCleanup(shutil.rmtree, folder, ignore_errors=True)
         cls.scene = Scene(folder)
         cls.addClassCleanup(cls.scene.nodes.end)
@@ -69,6 +70,14 @@ class Stories(unittest.TestCase):
 
     def close_news(self):
         self.b.run("document.querySelectorAll('.toast .close').forEach(button => button.click())")
+
+    def keep_news(self):
+        """Good news stays, however slow the machine is."""
+        def last(ms):
+            script = "import('/parts/toasts.js').then(m => arguments[1](m.goodNews.shownMs = arguments[0]))"
+            self.b.call("/execute/async", {"script": script, "args": [ms]})
+        last(3_600_000)
+        self.addCleanup(last, 8000)
 
     def picture(self, name):
         if PICTURES:
@@ -148,6 +157,7 @@ class Stories(unittest.TestCase):
 
     def test_a_deleted_vm_is_taken_back(self):
         b = self.b
+        self.keep_news()
         self.open("vm/default/staging")
         b.click("More")
         b.click("Delete")
@@ -183,6 +193,7 @@ class Stories(unittest.TestCase):
         self.assertNotIn("--tenant", b.text("dialog"))
         self.open("vms?q=twin+of=False+running")
         b.sees("^shop/twin twin$", ".rows .of-name")
+        self.keep_news()
         b.run(LOSE_FIRST_ANSWER)
         self.addCleanup(b.run, "window.fetch = window.realFetch")
         b.click("Choose all")
@@ -218,16 +229,66 @@ class Stories(unittest.TestCase):
         self.open("activity")
         b.sees(r"host-3 [^:]*drain[^:]* alice", ".events")
 
-    def test_a_viewer_is_refused_and_told_who_can_help(self):
-        b = self.b
+    def test_a_viewer_is_offered_no_change_and_an_operator_is_told_who_can_help(self):
+        b, nodes = self.b, self.scene.nodes
         self.sign_in("bob")
+        for path, says in (("vm/default/mail", "History"), ("hosts", "leader"), ("vms", "web-1")):
+            self.open(path)
+            b.sees(says, "main")
+            self.assertNotRegex(b.text("button, summary"), "Stop|Change|Drain|Add a host|Create VM|From a file")
+        nodes.ok("access", "grant", "dora", "viewer", "--tenant", "*")
+        nodes.ok("access", "grant", "dora", "operator", "--tenant", "crm")
+        self.scene.tokens["dora"] = nodes.ok("token", "create", "dora")["word"]
+        self.sign_in("dora")
         self.open("vm/default/mail")
-        b.click("Stop")
-        b.click("Stop")
-        b.sees(r"bob is .*viewer.* access grant bob operator", "dialog [role=alert]")
+        b.click("More")
+        b.sees("^Explain vm explain Read its log vm logs$", ".title .menu button")
+        self.open("")
+        b.keys(":vm stop" + ENTER)
+        b.fill("Name", "mail" + ENTER)
+        b.sees(r"dora is .*viewer.* access grant dora operator", "dialog [role=alert]")
         self.assertEqual(self.scene.vm("mail")["desired"], "running")
         self.open("activity?only=refused")
-        b.sees(r"mail .* bob", ".events")
+        b.sees(r"mail .* dora", ".events")
+
+    @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "QEMU is not installed")
+    def test_an_image_is_uploaded_and_a_backup_is_downloaded_and_restored(self):
+        b, nodes = self.b, self.scene.nodes
+        disk = self.folder / "counter.raw"
+        disk.write_bytes(counting_disk.image())
+        host = self.scene.add_host("--backend", "qemu", "--disk", "1G")
+        self.addCleanup(host.end)
+        self.addCleanup(self.scene.shell, f"blixard cluster remove {host.number} --yes")
+        self.open("vms")
+        self.keep_news()
+        b.click("From a file")
+        b.click("Upload an image")
+        b.choose("File", disk)
+        b.fill("Image", "counter" + ENTER)
+        b.sees("Image counter: added blixard image add counter FILE", ".toasts")
+        nodes.ok("vm", "create", "first", "--image", "counter", "--memory", "32M", "--backend", "qemu")
+        self.addCleanup(self.scene.shell, "blixard vm delete first --now --force --yes")
+        nodes.ok("wait", "vm", "first")
+        self.open("vm/default/first")
+        b.click("More")
+        b.click("Copy a file out of it")
+        b.fill("From", "first:/etc/hostname" + ENTER)
+        b.sees("agent", "dialog [role=alert]")
+        self.open("vm/default/first")
+        b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.folder))
+        b.click("More")
+        b.click("Download a backup")
+        b.click("Download")
+        eventually("the browser has saved it", (self.folder / "first.tar").exists)
+        self.open("vms")
+        b.click("From a file")
+        b.click("Restore a backup")
+        b.choose("File", self.folder / "first.tar")
+        b.click("Stopped")
+        b.fill("VM", "second" + ENTER)
+        b.sees("second: restored", ".toasts")
+        self.addCleanup(self.scene.shell, "blixard vm delete second --now --yes")
+        b.sees("Size 1 vCPU, 32 MiB", "main")
 
     def test_what_users_write_stays_text(self):
         b = self.b
@@ -251,6 +312,7 @@ class Stories(unittest.TestCase):
 
     def test_any_command_is_run_from_its_form(self):
         b = self.b
+        self.keep_news()
         b.keys(":quota set" + ENTER)
         b.fill("Tenant", "shop")
         b.fill("vCPUs", "7" + ENTER)

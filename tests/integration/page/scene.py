@@ -22,7 +22,7 @@ class Scene:
     """`PAGE_DIR` in the environment names a folder with the page's files, to try them without a build."""
 
     def __init__(self, folder):
-        self.certs = Certificates(folder / "certs", 1, 2, 3, 4)
+        self.certs = Certificates(folder / "certs", 1, 2, 3, 4, 5)
         files = ["--page-dir", os.environ["PAGE_DIR"]] if "PAGE_DIR" in os.environ else []
         self.nodes = Cluster(folder, ["--backend", "process", "--http", "127.0.0.1:0", "--vcpus", "24", *files])
         self.nodes.client_env = self.certs.env("node-1")

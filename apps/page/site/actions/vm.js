@@ -5,11 +5,11 @@ import { now } from '../data/live.js';
 import { sizeFlag, some } from '../lib/format.js';
 import { quoted } from '../lib/shell.js';
 import { h } from '../lib/view.js';
-import { openDialog } from '../parts/dialog.js';
 import { openForm } from '../parts/form.js';
-import { commandBox, prose } from '../parts/prose.js';
+import { prose } from '../parts/prose.js';
 import { sayDone } from '../parts/run.js';
 import { openCreate } from './create.js';
+import { copyIn, copyOut, downloadBackup } from './files.js';
 
 const tenantOf = ({ tenant }) => tenant === 'default' ? {} : { tenant };
 const tenantFlag = ({ tenant }) => tenant === 'default' ? [] : ['--tenant', tenant];
@@ -67,13 +67,6 @@ export function takeSnapshot(vm) {
   about(vm, 'snapshot create', 'Take a snapshot', 'vm', { values: { snapshot: `${vm.name}@${minute}` } });
 }
 
-/** The browser cannot hand the node a file of the user's machine. */
-function inShell(vm, title, words) {
-  const line = ['blixard', words, ...tenantFlag(vm)].join(' ');
-  openDialog(title, () => h('div.scrolls',
-    h('p.quiet', 'This command works with files of your machine. Run it in a shell there.'), commandBox(line)));
-}
-
 /** A move that is under way can only be cancelled here. */
 function moveItem(vm) {
   const waiting = ['until_done', 'no_wait'];
@@ -86,15 +79,15 @@ function moveItem(vm) {
 /** The items of a VM's menu. */
 export function moreFor(vm) {
   const form = (title, name) => ({ title, note: name, run: () => about(vm, name, title) });
-  const shell = (title, note, args) => ({ title, note, run: () => inShell(vm, title, `${note} ${args}`) });
   const ofGuest = [
     form('Run a command', 'vm exec'),
-    shell('Copy a file', 'vm copy', `FILE ${vm.name}:/tmp/`),
+    { title: 'Copy a file into it', note: 'vm copy', run: () => copyIn(vm) },
+    { title: 'Copy a file out of it', note: 'vm copy', run: () => copyOut(vm) },
     { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
     { title: 'Back up by its policy', note: 'backup run', run: () => backUp(vm) },
     form('List its backups', 'backup list'),
-    shell('Back up', 'backup create', `${vm.name} ${vm.name}.qcow2`),
+    { title: 'Download a backup', note: 'backup create', run: () => downloadBackup(vm) },
   ];
   return [
     moveItem(vm),

@@ -6,23 +6,33 @@ const NOT_OF_THE_COMMAND_LINE = ['fields', 'wait', 'dry_run'];
 /** Flags that say how a command is carried out, and not what it does. */
 const RARE = ['timeout', 'stale', 'limit', 'after'];
 /** They stream, or are no commands. */
-const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow', 'cluster backup'];
+const WITHOUT_FORM = ['login', 'logout', 'vm console', 'event follow'];
 
-/** By name: 'vm stop'. */
+/** By name: 'vm stop'. One with a file says which way that goes: 'vm copy (upload)'. */
 export const commands = new Map();
 
 export async function loadCommands() {
   if (commands.size) return;
   const { paths } = await (await fetch('/v1/openapi.json')).json();
-  for (const [path, { get, post }] of Object.entries(paths)) {
-    const name = path.split('/').slice(2).join(' ');
-    if (WITHOUT_FORM.includes(name)) continue;
-    const { summary, 'x-usage': usage = '' } = get ?? post;
-    const members = get ? get.parameters.map(one => ({ ...one.schema, ...one })) : membersOfBody(post);
-    const fields = members.filter(one => !NOT_OF_THE_COMMAND_LINE.includes(one.name))
-      .map(one => fieldOf(one, usage));
-    commands.set(name, { name, summary, reads: Boolean(get), fields });
+  for (const [path, operations] of Object.entries(paths)) {
+    const words = path.split('/').slice(2).join(' ');
+    if (WITHOUT_FORM.includes(words)) continue;
+    for (const [method, operation] of Object.entries(operations)) {
+      const command = commandOf(words, method, operation);
+      commands.set(command.name, command);
+    }
   }
+}
+
+function commandOf(words, method, operation) {
+  const { summary, 'x-usage': usage = '', 'x-file-argument': fileAt } = operation;
+  const members = method === 'post' ? membersOfBody(operation)
+    : operation.parameters.map(one => ({ ...one.schema, ...one }));
+  const fields = members.filter(one => !NOT_OF_THE_COMMAND_LINE.includes(one.name)).map(one => fieldOf(one, usage));
+  if (fileAt === undefined) return { name: words, words, summary, reads: method === 'get', fields };
+  const file = method === 'put' ? 'upload' : 'download';
+  if (file === 'upload') fields.unshift({ ...fieldOf({ name: 'file', required: true }, usage), isUpload: true });
+  return { name: `${words} (${file})`, words, summary, reads: false, fields, file, fileAt };
 }
 
 function membersOfBody({ requestBody }) {
@@ -31,7 +41,8 @@ function membersOfBody({ requestBody }) {
 }
 
 /** A flag has the description of `help`, with its default in brackets. An argument has none. */
-function fieldOf({ name, type, items, enum: choices, required, description = '' }, usage) {
+function fieldOf(member, usage) {
+  const { name, type, items, enum: choices, required, description = '' } = member;
   const flag = description && (name.length === 1 ? `-${name}` : `--${name.replaceAll('_', '-')}`);
   return {
     name,
@@ -52,16 +63,18 @@ function fieldOf({ name, type, items, enum: choices, required, description = '' 
 export function commandLine(name, values) {
   const args = [];
   const flags = [];
-  for (const field of commands.get(name).fields) {
+  const command = commands.get(name);
+  for (const field of command.fields.filter(one => !one.isUpload)) {
     for (const value of [values[field.name] ?? []].flat()) {
       if (!field.flag) args.push(quoted(String(value)));
       else if (field.isSwitch) flags.push(field.flag);
       else flags.push(field.flag, field.isFile ? 'FILE' : quoted(String(value)));
     }
   }
+  if (command.file) args.splice(command.fileAt, 0, 'FILE');
   const looksLikeFlag = args.some(arg => /^'?-/.test(arg));
   const words = looksLikeFlag ? [args[0], ...flags, '--', ...args.slice(1)] : [...args, ...flags];
-  return ['blixard', name, ...words].join(' ');
+  return ['blixard', command.words, ...words].join(' ');
 }
 
 /** The other way round. Null unless `line` is a command with nothing that the node does not know. */

@@ -15,7 +15,7 @@ const usageOf = ({ flag, word, repeated }) => `${flag} ${word}${repeated ? ' …
 
 /** Undefined for a field that was left empty. What can be repeated is typed with blanks between, as in a shell. */
 export function valueOf(field, typed) {
-  if (field.isSwitch) return typed || undefined;
+  if (field.isSwitch || field.isUpload) return typed || undefined;
   if (!typed?.trim()) return undefined;
   if (field.isFile) return field.repeated ? [typed] : typed;
   return field.repeated ? split(typed) : typed.trim();
@@ -45,15 +45,17 @@ export function fieldView(field, typed, standard, autofocus) {
   const props = {
     ...common,
     required: field.required,
-    value: typed[field.name] ?? '',
-    oninput: ({ target }) => { typed[field.name] = target.value; },
+    ...field.isUpload ? { type: 'file' } : { value: typed[field.name] ?? '' },
+    oninput: ({ target }) => { typed[field.name] = field.isUpload ? target.files[0] : target.value; },
   };
-  return h('div.field', { key: field.name, class: (field.isFile || LONG.includes(field.name)) && 'wide' },
+  const isWide = field.isFile || field.isUpload || LONG.includes(field.name);
+  return h('div.field', { key: field.name, class: isWide && 'wide' },
     h('p', h('label', { for: id }, labelOf(field)), field.flag && h('code', usageOf(field))),
     control(field, props, standard), help);
 }
 
 function control(field, props, standard) {
+  if (field.isUpload) return h('input', props);
   if (field.choices && !field.repeated) {
     return h('select', props, h('option', { value: '' }, standard && `(${standard})`),
       field.choices.map(choice => h('option', choice)));

@@ -1,5 +1,6 @@
-// Every command that the node has, found by a few letters. Each opens its form.
+// Every command that the node has for this user, found by a few letters. Each opens its form.
 import { commands } from '../data/commands.js';
+import { mayRun } from '../data/rights.js';
 import { h } from '../lib/view.js';
 import { openDialog } from './dialog.js';
 import { openForm } from './form.js';
@@ -10,7 +11,8 @@ export function openPalette() {
   let at = 0;
   const matches = () => {
     const words = query.toLowerCase().split(/\s+/);
-    const having = text => [...commands.values()].filter(one => words.every(word => text(one).includes(word)));
+    const offered = [...commands.values()].filter(mayRun);
+    const having = text => offered.filter(one => words.every(word => text(one).includes(word)));
     return [...new Set([...having(one => one.name), ...having(one => `${one.name} ${one.summary}`.toLowerCase())])];
   };
   const onkeydown = event => {

@@ -1,6 +1,7 @@
 // What the node says, for a person: hosts by their names, and commands that can be run from here.
 import { withHostNames } from '../data/cluster.js';
 import { parseCommand } from '../data/commands.js';
+import { mayRun } from '../data/rights.js';
 import { capital } from '../lib/format.js';
 import { h, redraw } from '../lib/view.js';
 import { openForm } from './form.js';
@@ -9,7 +10,7 @@ import { openForm } from './form.js';
 export const prose = text => withHostNames(text).split(/`([^`]+)`/).map((part, i) => {
   if (i % 2 === 0) return part;
   const { command, values } = parseCommand(part) ?? {};
-  if (!command) return h('code', part);
+  if (!command || !mayRun(command)) return h('code', part);
   return h('button.inline', { type: 'button', onclick: () => openForm(command.name, { values }) }, h('code', part));
 });
 

@@ -1,5 +1,5 @@
 // Carries out commands, and says what came of them.
-import { change, newKey, read } from '../data/api.js';
+import { change, download, newKey, read, upload } from '../data/api.js';
 import { commandLine, commands } from '../data/commands.js';
 import { changed } from '../data/live.js';
 import { h } from '../lib/view.js';
@@ -10,7 +10,9 @@ import { toast } from './toasts.js';
 
 /** `keys` keeps the idempotency key of a change that was done, or may have been. */
 async function send(name, values, keys) {
-  if (commands.get(name).reads) return read(name, values);
+  const { reads, file, words } = commands.get(name);
+  if (reads) return read(name, values);
+  if (file) return (file === 'upload' ? upload : download)(words, values).finally(changed);
   const request = JSON.stringify(values);
   if (!keys.has(request)) keys.set(request, newKey());
   try {

@@ -1,6 +1,7 @@
 // What takes its time: how far it is, what it waits for, and a way to end it.
 import { withHostNames } from '../data/cluster.js';
 import { now } from '../data/live.js';
+import { operates } from '../data/rights.js';
 import { capital, count, duration } from '../lib/format.js';
 import { h } from '../lib/view.js';
 import { changeButton } from './buttons.js';
@@ -27,5 +28,5 @@ export const taskList = tasks => h('ul.tasks',
       task.waits.map(wait => h('p.quiet', prose(wait.text)))),
     task.percent !== null ? meter('Done', task.percent, 100, task.progress)
       : task.progress !== '-' && h('small', task.progress),
-    task.id && !task.cancelled && changeButton('Cancel', () => cancel(task), 'small'))),
+    task.id && !task.cancelled && operates(task.tenant || '*') && changeButton('Cancel', () => cancel(task), 'small'))),
   tasks.length > SHOWN_MAX && h('li.quiet', `and ${count(tasks.length - SHOWN_MAX, 'more task')}`));

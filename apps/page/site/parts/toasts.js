@@ -3,7 +3,8 @@ import { h, redraw } from '../lib/view.js';
 import { icon } from './icons.js';
 
 const SHOWN_MAX = 3;
-const SHOWN_MS = 8000;
+/** A test on a slow machine makes it longer. */
+export const goodNews = { shownMs: 8000 };
 
 let shown = [];
 
@@ -21,7 +22,7 @@ function removeUnlessInUse(one) {
 export function toast(content, { stays = false } = {}) {
   const one = { content };
   shown = [...shown, one].slice(-SHOWN_MAX);
-  if (!stays) setTimeout(removeUnlessInUse, SHOWN_MS, one);
+  if (!stays) setTimeout(removeUnlessInUse, goodNews.shownMs, one);
   redraw();
 }
 

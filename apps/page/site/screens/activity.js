@@ -2,6 +2,7 @@
 import { undelete } from '../actions/vms.js';
 import { asked } from '../data/asked.js';
 import { fullName, tasks } from '../data/cluster.js';
+import { operates } from '../data/rights.js';
 import { clock, count } from '../lib/format.js';
 import { here, refine, vmLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
@@ -36,7 +37,7 @@ const trash = deleted => card('Deleted VMs that can be taken back',
   h('ul.things', deleted.slice(0, DELETED_MAX).map(vm => h('li', { key: vm.id },
     h('div', h('a', { href: vmLink(vm) }, fullName(vm)), ' ',
       h('small', `deleted ${clock(vm.deleted_ms)}, kept until ${clock(vm.kept_until_ms)}`)),
-    changeButton('Undelete', () => undelete(vm), 'small')))));
+    operates(vm.tenant) && changeButton('Undelete', () => undelete(vm), 'small')))));
 
 function events() {
   const only = Object.hasOwn(FILTERS, here().query.only) ? here().query.only : '';

@@ -4,6 +4,7 @@ import { asked } from '../data/asked.js';
 import { hosts, tasks, vms } from '../data/cluster.js';
 import { live } from '../data/live.js';
 import { forecastText } from '../data/needs.js';
+import { hasRole } from '../data/rights.js';
 import { count, size, sizeOf } from '../lib/format.js';
 import { link } from '../lib/route.js';
 import { h } from '../lib/view.js';
@@ -28,7 +29,7 @@ export function hostList() {
         h('div',
           h('h1', `${ready === all.length ? '' : `${ready} of `}${count(all.length, 'host')} ready`),
           h('p.standing.quiet', `There is room for ${size(memory)} of memory and ${count(vcpus, 'vCPU')}.`)),
-        changeButton('Add a host', invite)),
+        hasRole('admin', '*') && changeButton('Add a host', invite)),
       drains.length > 0 && card('Under way', null, taskList(drains)),
       h('div.host-cards', all.map(host => hostCard(host, vmsOn.get(host.id) ?? 0, used.get(host.id)))),
     ],

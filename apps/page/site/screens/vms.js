@@ -1,13 +1,15 @@
 // Which VMs are called so, have this label, state or host? Only the rows in view are in the document.
+import { UPLOADS } from '../actions/files.js';
 import { APPLIES, act } from '../actions/vms.js';
 import { fullName, hasMoreVms, hostName, hosts, vmReason, vmSince, vmState, vms } from '../data/cluster.js';
 import { now } from '../data/live.js';
 import { copiesOut } from '../data/needs.js';
+import { operates } from '../data/rights.js';
 import { found } from '../lib/find.js';
 import { capital, count, duration, natural, number, size } from '../lib/format.js';
 import { go, here, noteList, refine, vmLink } from '../lib/route.js';
 import { h, redraw } from '../lib/view.js';
-import { changeButton } from '../parts/buttons.js';
+import { changeButton, changeMenu } from '../parts/buttons.js';
 import { icon } from '../parts/icons.js';
 import { labelLinks, labelTexts, nothing, state } from '../parts/marks.js';
 
@@ -67,7 +69,7 @@ export function vmList() {
     content: [
       h('header.title',
         h('h1', shown.length === total ? count(total, 'VM') : `${number(shown.length)} of ${count(total, 'VM')}`),
-        stateFilters()),
+        h('div.buttons', stateFilters(), changeMenu('From a file', UPLOADS))),
       hasMoreVms() && h('p.quiet', 'These are the first ones. The command line lists all.'),
       h('div.card.vms', { key: 'vms' }, head(shown), shown.length ? body(shown)
         : nothing(total ? 'No VM has all of these words.' : 'There are no VMs yet.')),
@@ -96,7 +98,7 @@ function head(shown) {
     if (!isAll) shown.forEach(row => chosen.add(row.vm.id));
   };
   const button = verb => {
-    const some = picked.filter(APPLIES[verb]);
+    const some = picked.filter(vm => APPLIES[verb](vm) && operates(vm.tenant));
     return changeButton(capital(verb), () => act(verb, some), `small ${verb === 'delete' ? 'danger' : ''}`,
       some.length > 0);
   };
