@@ -4,12 +4,12 @@ import hashlib
 import json
 import pathlib
 import re
-import ssl
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import wire  # noqa: E402
+from api import connect, trusting  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, main, run  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
@@ -61,12 +61,7 @@ class Locked(TlsCase):
         return Person(self, self.nodes, {"BLIXARD_TOKEN": word})
 
     def line_to(self, node, name="client"):
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname = False
-        ca, certificate, key = self.certs.files(name)
-        tls.load_verify_locations(ca)
-        tls.load_cert_chain(certificate, key)
-        return wire.Wire(node, wire.hello(), tls=tls)
+        return wire.Wire(node, wire.hello(), tls=trusting(*self.certs.files(name)))
 
     def test_people_of_a_tenant_do_and_see_what_is_theirs_by_way_of_any_node(self):
         nodes = self.locked(3)
@@ -157,6 +152,27 @@ class Locked(TlsCase):
             finally:
                 following.kill()
         self.assertEqual(following.returncode, NOT_ALLOWED, err)
+
+    def test_a_task_says_who_began_it_and_is_seen_and_cancelled_by_its_tenant_alone(self):
+        nodes = self.locked(2)
+        alice, bob = self.person("alice", "operator --tenant shop"), self.person("bob", "viewer --tenant shop")
+        eve = self.person("eve", "operator --tenant crm")
+        with connect(nodes[1].url, trusting(self.certs.files("client")[0])) as line:
+            line.sendall(b"PUT /v1/image/add?image=half&tenant=shop HTTP/1.1\r\nContent-Length: 1000000\r\n"
+                         b"Authorization: Bearer " + alice.env["BLIXARD_TOKEN"].encode() + b"\r\n\r\n")
+
+            def after_more(holds):
+                line.sendall(b"x" * 512)  # it is not silent, and does not end
+                return holds()
+            [task] = eventually("it is a task", lambda: after_more(lambda: bob.ok("task list", at=nodes[0])["tasks"]))
+            self.assertEqual((task["by"], task["tenant"]), ("alice", "shop"))
+            self.assertEqual(eve.ok("task list")["tasks"], [])
+            eve.fails(NOT_FOUND, f"task cancel {task['id']}")
+            bob.fails(NOT_ALLOWED, f"task cancel {task['id']}")
+            alice.ok(f"task cancel {task['id']}", at=nodes[0])
+            eventually("it has ended", lambda: not bob.ok("task list")["tasks"])
+            line.sendall(b"x")
+            self.assertIn("was cancelled", line.makefile().read())
 
     def test_a_refused_client_that_asks_without_end_leaves_next_to_nothing_in_the_log(self):
         [node] = self.locked(1)

@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import socket
+import ssl
 import struct
 import urllib.parse
 
@@ -41,6 +42,16 @@ def misfits(document, schema, value, where="answer"):
         elif its is not True:
             found += misfits(document, its, one, f"{where}.{key}")
     return found
+
+
+def trusting(ca, *own):
+    """For nodes that show their own certificates, which name no host. `own`: the client's certificate and key."""
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.check_hostname = False
+    tls.load_verify_locations(ca)
+    if own:
+        tls.load_cert_chain(*own)
+    return tls
 
 
 def connect(url, tls=None, source=None):

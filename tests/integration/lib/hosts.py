@@ -76,8 +76,8 @@ def comes_up(node, address):
 class Hosts(Cluster):
     """A cluster with TLS whose nodes are on hosts of their own, each with its link to the LAN on a bridge `br0`."""
 
-    def __init__(self, folder, without_wireguard=()):
-        super().__init__(folder, ["--backend", "qemu"])
+    def __init__(self, folder, without_wireguard=(), env=None):
+        super().__init__(folder, ["--backend", "qemu"], env)
         self.without_wireguard = without_wireguard
         self.certs = folder / "certs"
         self.client_env = {f"BLIXARD_TLS_{key.upper()}": str(self.certs / file) for key, file in
@@ -89,10 +89,11 @@ class Hosts(Cluster):
             how = ["--join", f"{lan.PREFIX}1:7001"] if number > 1 else ["--bootstrap"]
             tls = ["--tls-ca", self.certs / "ca.pem", "--tls-cert", self.certs / f"node-{number}.pem",
                    "--tls-key", self.certs / f"node-{number}.key"]
-            node = Node(self.folder, number, [*self.flags, *map(str, tls)])
+            node = Node(self.folder, number, [*self.flags, *map(str, tls)], self.env)
             node.client_env = self.client_env
             node.program = self._host(number)
             node.address, node.metrics = f"{lan.PREFIX}{number}:7001", f"{lan.PREFIX}{number}:9464"
+            node.http = f"{lan.PREFIX}{number}:7080"
             self.nodes.append(node)
             node.start(*how)
         return self.wait_ready().wait_voters()

@@ -13,10 +13,15 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
-from api import Api, misfits  # noqa: E402
+from api import Api, misfits, trusting  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
 QUICK = ("--health-interval", "1", "--health-threshold", "2", "--backoff", "1")
+# The guest reboots inside the same QEMU, as one does that boots from its own disk.
+QEMU_THAT_REBOOTS = """#!/bin/bash
+[[ $* != *guest_agent* ]] || for word; do shift; [ "$word" = -no-reboot ] || set -- "$@" "$word"; done
+exec qemu-system-x86_64 "$@"
+"""
 
 
 def setUpModule():
@@ -83,13 +88,16 @@ class Guest(Case):
         return self.ctl("vm", "exec", "db", *flags, "--", "sh", "-c", script)
 
     def test_a_guest_with_an_agent(self):
-        self.nodes = hosts.Hosts(self.folder, without_wireguard=(1, 2))
+        qemu = self.folder / "qemu"
+        qemu.write_text(QEMU_THAT_REBOOTS)
+        qemu.chmod(0o755)
+        self.nodes = hosts.Hosts(self.folder, without_wireguard=(1, 2), env={"BLIXARD_QEMU": str(qemu)})
         self.clusters.append(self.nodes)
         self.nodes.start(2)
         self.nodes.ok("vm", "create", "db", "--memory", "128M", "--node", "2", "--publish", "8080:80", *self.boots,
                       "--health", "exec:test -e /tmp/www/index.html", *QUICK, "--health-timeout", "60")
         self.nodes.ok("wait", "vm", "db", "--timeout", str(hosts.BOOT_SECONDS))
-        for part in (self.commands, self.files, self.files_over_http, self.health, self.without_agent):
+        for part in (self.commands, self.files, self.files_over_http, self.health, self.reboot, self.without_agent):
             with self.subTest(part.__name__):
                 part()
 
@@ -136,6 +144,34 @@ class Guest(Case):
         self.assertEqual(self.ctl("vm", "copy", str(here), "db:/nowhere/")[0], 3)
         self.assertEqual(self.ctl("vm", "copy", "db:/dev/zero", str(back))[0], 2)
         self.assertEqual(sorted(p.name for p in back.iterdir()), ["a file", "version"])
+
+    def files_over_http(self):
+        data = os.urandom(300_000)
+        api = Api(self.nodes.node(1).url, tls=trusting(*self.nodes.client_env.values()))
+        self.addCleanup(api.close)
+        sent = api.checked("vm/copy", "put", api.raw("PUT", "/v1/vm/copy?to=db:/sent", data))
+        self.assertEqual(sent.body["result"], {"file": "db:/sent", "bytes": 300_000})
+        self.assertEqual(self.sh("stat -c %a /sent")[1], b"644\n")
+        self.assertEqual(api.raw("GET", "/v1/vm/copy?from=db:/sent").body, data)
+        self.assertEqual(api.raw("PUT", "/v1/vm/copy?to=db:/sent", b"").status, 200)
+        self.assertEqual(api.raw("GET", "/v1/vm/copy?from=db:/sent").body, b"")
+        self.assertEqual(api.raw("GET", "/v1/vm/copy?from=db:/nothing").status, 404)
+
+    def reboot(self):
+        """Its check fails from the reboot on, more often than a VM that was well may."""
+        self.sh("touch /tmp/booted")
+        self.nodes.ok("vm", "set", "db", "--health", "exec:echo >>/tmp/checks; test -e /tmp/booted",
+                      "--health-threshold", "5", "--restart", "on-failure")
+        eventually("it is checked", lambda: self.sh("test $(wc -l </tmp/checks) -gt 1")[0] == 0)
+        pid = becomes(self.nodes, "db", "well")["pid"]
+        self.sh("(sleep 1; reboot -f) >/dev/null 2>&1 &")
+        becomes(self.nodes, "db", "starting")
+        eventually("it has failed six times", lambda: self.sh("test $(wc -l </tmp/checks) -gt 6")[0] == 0,
+                   hosts.BOOT_SECONDS)
+        self.sh("touch /tmp/booted")
+        vm = becomes(self.nodes, "db", "well")
+        self.assertEqual((vm["pid"], vm["crashes"]), (pid, 0))
+        self.nodes.ok("vm", "set", "db", "--health-threshold", "2", "--restart", "never")
 
     def health(self):
         def is_published():

@@ -338,6 +338,31 @@ TEST_F(trash, after_recover_nothing_leaves_it_by_itself) {
   EXPECT_THAT(leader.due(f.sm, 9 * day_ms, 1), IsEmpty());
 }
 
+TEST_F(trash, of_one_node_has_a_bound_beyond_which_the_oldest_goes_with_its_files) {
+  pb::Vm oldest;
+  for (int i = 0; i <= node_trash_max; ++i) {
+    auto ids = std::to_string(i);
+    ids.resize(uuid_bytes - 1, '-');
+    const auto made = does(
+        "vm_create { spec { name: 'db' backend: BACKEND_QEMU disk_bytes: 1048576 "
+        "copies: 1 placement { node: 1 } } uuid: '" +
+        ids + "u' disk_id: '" + ids + "d' }");
+    ASSERT_EQ(made.message(), "") << i;
+    if (i == 0) oldest = f.vm("db");
+    if (i == node_trash_max) {
+      EXPECT_EQ(f.sm.node(node_id{1})->trash(0).vm(), oldest.id());
+      EXPECT_THAT(to_remove(oldest.disks(0).id()), IsEmpty());
+    }
+    delete_db();
+  }
+  EXPECT_EQ(f.sm.node(node_id{1})->trash_size(), node_trash_max);
+  EXPECT_EQ(f.sm.trash_after({}, trash_max).size(), std::size_t{node_trash_max});
+  EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
+  EXPECT_LT(f.sm.node(node_id{1})->ByteSizeLong(), 128U * 1024)
+      << "its node's record is sent and hashed whole";
+  EXPECT_EQ(undelete().message(), "");
+}
+
 TEST_F(trash, when_it_is_full_vms_without_a_disk_go_first) {
   use_db();
   delete_db();
