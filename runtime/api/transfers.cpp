@@ -60,7 +60,10 @@ class image_upload final : public transfer {
 
   /// Nothing stays of half a file. An import that has become a task goes on.
   ~image_upload() override {
-    if (doing_ == work::upload) tell(job_.end_before_start({}));
+    if (doing_ == work::upload) {
+      tell(repl::end_on_node(image_.upload(), {}));
+      tell(job_.end_before_start({}));
+    }
     if (doing_ == work::job && job_.what_goes_on().empty())
       for (const auto& r : job_.last_words()) tell(r);
   }

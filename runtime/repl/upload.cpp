@@ -135,22 +135,16 @@ request upload::piece_with(std::string data) {
 }
 
 task::step upload::send_next() {
-  // No next try can use what has been sent.
-  const auto give_up = [this](const error& why) {
-    auto out = finish_with(why);
-    out.send.push_back(end_on_node(purpose_.job(), on_));
-    return out;
-  };
   if (*sent_ == taken_) {
     auto piece = archive_->next(piece_bytes);
-    if (!piece) return give_up(piece.error());
+    if (!piece) return finish_with(piece.error());
     awaits_archive_ = !*piece;
     if (awaits_archive_) return wait_for_stream();
     held_ = std::move(**piece);
     taken_ += held_.size();
   }
   if (*sent_ + held_.size() != taken_)
-    return give_up(
+    return finish_with(
         make_error(errc::unavailable, "the node has lost a part of the upload", "try again"));
   return send_one(piece_with(held_));
 }

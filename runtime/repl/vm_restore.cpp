@@ -181,8 +181,8 @@ class backup_restore final : public procedure {
       case work::image:
         return take_image(result_of(r), now);
       case work::upload:
-        if (auto next = files_[sent_].on_reply(r)) return std::move(*next);
-        return files_[sent_].end().ok() ? send_next() : finish_with(files_[sent_].end());
+        if (auto next = files_[sent_].on_reply(r)) return of_upload(std::move(*next));
+        return files_[sent_].end().ok() ? send_next() : of_upload(finish_with(files_[sent_].end()));
       case work::job:
         if (auto next = job_.on_reply(r)) return std::move(*next);
         return take_job(now);
@@ -196,7 +196,7 @@ class backup_restore final : public procedure {
 
   task::step on_timer(task_clock now) override {
     if (doing_ == work::name) return start(now);
-    return doing_ == work::job ? job_.on_timer() : files_[sent_].on_timer();
+    return doing_ == work::job ? job_.on_timer() : of_upload(files_[sent_].on_timer());
   }
 
   std::vector<request> last_words() override {
@@ -293,6 +293,12 @@ class backup_restore final : public procedure {
     out.set_tenant(image_.tenant());
     out.set_vm(create_.spec().name());
     return out;
+  }
+
+  /// No next try can use a part of an archive.
+  task::step of_upload(task::step s) {
+    if (archive_ && s.what == task::step::kind::finish) s.send = last_words();
+    return s;
   }
 
   /// All of them to the node that has the first.

@@ -119,7 +119,9 @@ class OneNode(SharedCluster):
         with connect(self.node.url) as line:
             line.sendall(b"PUT /v1/image/add?image=half HTTP/1.1\r\nContent-Length: 8192\r\n\r\n" + data[:4096])
             eventually("it is a task", uploads)
+            eventually("a part is there", lambda: list((self.node.data / "images").glob("upload-*")))
         eventually("its task has ended", lambda: not uploads())
+        eventually("nothing of it stays", lambda: not list((self.node.data / "images").glob("upload-*")))
         self.assertEqual(put("image=half&tenant=shop").body["result"]["tenant"], "shop")
 
     def test_a_vm_comes_back_from_the_trash_under_another_name(self):

@@ -162,7 +162,7 @@ class Locked(TlsCase):
                          b"Authorization: Bearer " + alice.env["BLIXARD_TOKEN"].encode() + b"\r\n\r\n")
 
             def after_more(holds):
-                line.sendall(b"x" * 512)  # it is not silent, and does not end
+                line.sendall(bytes(range(256)) * 2)  # it is not silent, and does not end
                 return holds()
             [task] = eventually("it is a task", lambda: after_more(lambda: bob.ok("task list", at=nodes[0])["tasks"]))
             self.assertEqual((task["by"], task["tenant"]), ("alice", "shop"))
@@ -171,7 +171,7 @@ class Locked(TlsCase):
             bob.fails(NOT_ALLOWED, f"task cancel {task['id']}")
             alice.ok(f"task cancel {task['id']}", at=nodes[0])
             eventually("it has ended", lambda: not bob.ok("task list")["tasks"])
-            line.sendall(b"x")
+            line.sendall(bytes(1))
             self.assertIn("was cancelled", line.makefile().read())
 
     def test_a_refused_client_that_asks_without_end_leaves_next_to_nothing_in_the_log(self):

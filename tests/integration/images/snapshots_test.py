@@ -106,8 +106,11 @@ class Snapshots(Case):
     def test_a_backup_over_http_is_an_archive_of_the_files_of_the_command_line(self):
         cluster = self.start(2)
         cluster.ok("disk", "create", "data", "--size", "16M")
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for=stopped")
         cluster.ok("disk", "attach", "data", "web")
-        eventually("it has both disks", lambda: len(cluster.ok("vm", "show", "web")["disks"]) == 2)
+        cluster.ok("vm", "start", "web")
+        cluster.ok("wait", "vm", "web")
         before = self.counts(cluster, "web", 3)[-1]
         api = Api(next(n for n in cluster if n.number != cluster.ok("vm", "show", "web")["node"]).url)
         self.addCleanup(api.close)
@@ -137,7 +140,7 @@ class Snapshots(Case):
         damaged = got.body.replace(counting_disk.image()[:64], bytes(64))
         self.assertIn("sha256", restore("damaged", damaged).body["error"]["message"])
         self.assertIn("no whole tar archive", restore("cut", got.body[:-2048]).body["error"]["message"])
-        eventually("nothing stays of them", lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
+        eventually("nothing stays", lambda: not any(list((n.data / "images").glob("upload-*")) for n in cluster))
 
     def test_a_backup_is_an_ordinary_file_and_becomes_a_vm_again(self):
         cluster = self.start(1)

@@ -239,7 +239,7 @@ TEST_F(served, an_upload_repeats_a_piece_and_leaves_nothing_when_its_client_fall
   turn_later();
   EXPECT_EQ(client.answered.status, 408);
   work.reset();
-  EXPECT_EQ(node.cancelled, 1);  // the last word, for whose answer nobody waits
+  EXPECT_EQ(node.cancelled, 2);  // file and task: last words, for whose answers nobody waits
 }
 
 /// `vm copy`, with a guest whose scripts end well.
