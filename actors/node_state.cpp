@@ -18,6 +18,7 @@
 #include "runtime/net/loop.hpp"
 #include "runtime/network/host_network.hpp"
 #include "runtime/state/backup_view.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/host_view.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/rights_view.hpp"
@@ -244,6 +245,8 @@ void node_state::tick() {
   const auto now = moment();
   reader_.expire(now.now_ns);
   reader_.look_at_reserve();
+  if (facts_.evacuates.load(std::memory_order_acquire))
+    facts_.evacuated.store(!state::can_evacuate(machine_, facts_.self), std::memory_order_release);
   replica_.tick();
   if (loop_ == nullptr) end_of_turn();
   const bool leads = facts_.flags->is_leader();
@@ -291,10 +294,16 @@ void node_state::ask_for_longer_lease() {
     return vm->desired() == pb::DESIRED_RUNNING || vm->desired() == pb::DESIRED_PAUSED;
   });
   auto& registration = replica_.registration();
-  if (!registration.registered() || !runs_any || !facts_.flags->leader())
+  const bool evacuates = facts_.evacuates.load(std::memory_order_acquire);
+  const std::chrono::seconds time{state::shutdown_drain_seconds(machine_.settings())};
+  const bool is_needed =
+      evacuates ? time.count() != 0 && state::can_evacuate(machine_, facts_.self) : runs_any;
+  if (!registration.registered() || !is_needed || !facts_.flags->leader())
     return facts_.plan.store(stop_plan::refused, std::memory_order_release);
   const auto seconds = facts_.planned_lease.load(std::memory_order_acquire).count();
-  ask(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment()), lease_request);
+  facts_.evacuation_time.store(time, std::memory_order_release);
+  ask(registration.longer_lease(static_cast<std::uint32_t>(seconds), moment(), evacuates),
+      lease_request);
 }
 
 void node_state::ask(slice command, request_id id) {

@@ -49,6 +49,14 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
   const auto& qemu = vm::detect_qemu();
   if (config.guest_kernel.empty()) n->set_guest_missing(vm::default_guest_dir());
   n->set_accelerator(qemu.binary.empty() ? "" : qemu.accelerator);
+  if (std::ranges::count(n->backends(), pb::BACKEND_QEMU) != 0) {
+    auto& offer = *n->mutable_qemu();
+    offer.set_version(qemu.version);
+    offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
+    offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
+    offer.set_vendor(qemu.offer.vendor);
+    offer.set_address_bits(qemu.offer.address_bits);
+  }
   n->set_disk(disk);
   network.describe(*n);
   if (!qemu.why.empty()) spdlog::info("{}", qemu.why);

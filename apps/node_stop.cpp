@@ -37,6 +37,30 @@ bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
   return has(stop_plan::granted);
 }
 
+/// VMs that can move live go to other nodes, for as long as the cluster allows. The lease comes
+/// first, and is long enough for those that stay: the other hosts may be shutting down, too.
+void let_vms_leave(const stopping_node& node) {
+  constexpr auto leaderless_max = 5s;
+  auto& facts = node.facts;
+  const auto stop = std::chrono::ceil<std::chrono::seconds>(vm::longest_stop(node.data_dir));
+  facts.evacuates.store(true, std::memory_order_release);
+  if (hold_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
+                                                        limits::planned_lease,
+                                                        limits::planned_lease_max))) {
+    const auto time = facts.evacuation_time.load(std::memory_order_acquire);
+    node.signals.allow(time + 2 * stop_max);
+    ask_for_time(time + 3 * stop_max);
+    spdlog::info("the host shuts down: its VMs have up to {} s to move to other nodes",
+                 time.count());
+    const auto until = clock::now() + time;
+    for (auto led = clock::now(); !facts.evacuated.load(std::memory_order_acquire) &&
+                                  clock::now() < std::min(until, led + leaderless_max);
+         std::this_thread::sleep_for(20ms))
+      if (facts.flags->leader()) led = clock::now();
+  }
+  facts.evacuates.store(false, std::memory_order_release);
+}
+
 /// Nobody else needs to wait for the end of the lease once all have ended.
 void let_vms_finish(const stopping_node& node) {
   node.supervisor.report_host_stop();
@@ -72,7 +96,10 @@ void abandon_vms() {
 
 void leave_vms(const stopping_node& node) {
   if (node.signals.signal() != SIGTERM) return;
-  if (vm::host_shuts_down()) return let_vms_finish(node);
+  if (vm::host_shuts_down()) {
+    let_vms_leave(node);
+    return let_vms_finish(node);
+  }
   if (hold_lease(node, limits::planned_lease))
     spdlog::info("the VMs can keep running for {} s without this node",
                  std::chrono::seconds(limits::planned_lease).count());

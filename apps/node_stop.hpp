@@ -1,9 +1,9 @@
 // What becomes of a node's VMs when it is told to stop.
 //
 // SIGTERM means one of two things (runtime/vm/host_stop.hpp). A restart, as for an upgrade: the VMs
-// go on, and the next start adopts them. Or the host shuts down: then they end in good order first,
-// and start elsewhere. Either takes longer than a lease lasts, and the other members may be gone
-// meanwhile: so the node asks the cluster for a last one that is long enough.
+// go on, and the next start adopts them. Or the host shuts down: then they move away live, or
+// end in good order and start elsewhere. Either takes longer than a lease lasts, and the other
+// members may be gone meanwhile: so the node asks the cluster for a last one that is long enough.
 #pragma once
 
 #include <chrono>

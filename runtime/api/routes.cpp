@@ -123,6 +123,7 @@ void add_members_of_the_api(route& r) {
          std::ranges::find(row_of("wait vm").flags, "--for", &repl::flag_spec::name)->choices);
   if (c.name() == "disk verify") wait("answer when the copies have been compared", "compared");
   if (c.name() == "node drain") wait("answer when the node is empty", "empty");
+  if (c.name() == "node undrain") wait("with back: answer when its VMs are back", "back");
   if (c.group != "kv")
     add(r, {.name = "dry_run",
             .to = member::goes::dry_run,

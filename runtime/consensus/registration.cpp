@@ -92,7 +92,7 @@ slice registration::disk_report(const state::machine& m, const moment& at) {
   return to_slice(c);
 }
 
-slice registration::longer_lease(std::uint32_t seconds, const moment& at) {
+slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool evacuate) {
   if (!registered_) return {};
   stops_ = true;
   pb::Command c;
@@ -100,6 +100,7 @@ slice registration::longer_lease(std::uint32_t seconds, const moment& at) {
   c.mutable_node_lease()->set_node(self_->id());
   c.mutable_node_lease()->set_incarnation(incarnation_);
   c.mutable_node_lease()->set_lease_seconds(seconds);
+  c.mutable_node_lease()->set_evacuate(evacuate);
   return to_slice(c);
 }
 

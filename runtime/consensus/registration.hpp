@@ -66,8 +66,8 @@ class registration {
   [[nodiscard]] slice disk_report(const state::machine& m, const moment& at);
   /// The node stops for a moment, and its VMs should outlive that. Only a life that the state knows
   /// may ask, and it registers no more: an entry on its way that says less would let others take
-  /// its VMs too early (runtime/state/lease_table.hpp).
-  [[nodiscard]] slice longer_lease(std::uint32_t seconds, const moment& at);
+  /// its VMs too early (runtime/state/lease_table.hpp). `evacuate`: pb::Node.evacuating.
+  [[nodiscard]] slice longer_lease(std::uint32_t seconds, const moment& at, bool evacuate = false);
   /// Nothing runs here any more: as a leader would say, once the lease has ended.
   [[nodiscard]] slice departure(const moment& at);
   /// For a leader: once all members' programs know them, the newer rules hold. `vouched`:

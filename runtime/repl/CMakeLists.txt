@@ -12,8 +12,8 @@ blixard_library(repl
     "new_file.cpp node_job.cpp nouns.cpp parts.cpp procedure.cpp qcow2_file.cpp quota.cpp
      several.cpp tools.cpp"
     "guest.cpp guest_steps.cpp vm_health.cpp"
-    "trash.cpp verify.cpp vm_move.cpp"
     "backup_archive.cpp backup_stream.cpp backup_taking.cpp"
+    "trash.cpp undrain.cpp verify.cpp vm_cpu.cpp vm_move.cpp"
     "removal.cpp rule.cpp sums.cpp task.cpp tasks.cpp text_table.cpp"
     "next_start.cpp same_vm.cpp snapshot.cpp vm_create.cpp vm_network.cpp vm_show.cpp words.cpp"
     "manifest.cpp vm.cpp vm_backup.cpp vm_flags.cpp vm_restore.cpp vm_set.cpp"

@@ -23,7 +23,8 @@ namespace {
 using namespace build;
 
 constexpr std::array join_args{arg_spec{.name = "NODE"}, arg_spec{.name = "HOST:PORT"}};
-constexpr std::array remove_flags{yes};
+constexpr std::array remove_flags{
+    yes, flag_spec{.name = "--no-drain", .help = "do not move its VMs and disks away first"}};
 constexpr std::array status_flags{stale, wide};
 constexpr std::array set_flags{
     flag_spec{.name = "--voters",
@@ -37,7 +38,13 @@ constexpr std::array set_flags{
               .help = "how long a deleted VM can be taken back; 0: not at all [1d]"},
     flag_spec{.name = "--verify-every",
               .value = "TIME",
-              .help = "how often the copies of disks are compared; 0: never [30d]"}};
+              .help = "how often the copies of disks are compared; 0: never [30d]"},
+    flag_spec{.name = "--moves-at-once",
+              .value = "N",
+              .help = "how many VMs a drain moves at a time: 1 to 32 [2]"},
+    flag_spec{.name = "--shutdown-drain",
+              .value = "TIME",
+              .help = "how long VMs may move off a host that shuts down; 0: never [2m]"}};
 constexpr std::array backup_args{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array digest_flags{
     flag_spec{.name = "--at", .value = "INDEX", .help = "wait until this index is applied"}};
@@ -69,7 +76,8 @@ checked put_periods(const invocation& i, pb::ClusterSettings& to) {
   using settings = pb::ClusterSettings;
   for (const auto& [flag, put] :
        {std::pair{"--keep-deleted", &settings::set_keep_deleted_seconds},
-        std::pair{"--verify-every", &settings::set_verify_every_seconds}}) {
+        std::pair{"--verify-every", &settings::set_verify_every_seconds},
+        std::pair{"--shutdown-drain", &settings::set_shutdown_drain_seconds}}) {
     const auto text = i.value(flag);
     if (!text) continue;
     const auto ms = parse_duration_ms(*text);
@@ -88,6 +96,9 @@ result cluster_set(const invocation& i, const request_context& c) {
   auto& settings = *command.mutable_cluster_set();
   if (*voters != 0) settings.set_voters(static_cast<std::uint32_t>(*voters));
   if (*failover != 0) settings.set_failover_after_seconds(static_cast<std::uint32_t>(*failover));
+  const auto at_once = number_flag(i, "--moves-at-once", {1, 32}, 0);
+  if (!at_once) return tl::unexpected(at_once.error());
+  if (*at_once != 0) settings.set_moves_at_once(static_cast<std::uint32_t>(*at_once));
   if (auto ok = put_periods(i, settings); !ok) return tl::unexpected(ok.error());
   if (settings.ByteSizeLong() == 0)
     return refuse("no setting is given", "such as `cluster set --voters 5`");
@@ -97,8 +108,9 @@ result cluster_set(const invocation& i, const request_context& c) {
 std::unique_ptr<procedure> make_cluster_set(const procedure_plan& plan) {
   constexpr std::uint32_t their_level = 2;
   const auto& i = plan.inv;
-  const bool is_new =
-      i.has("--failover-after") || i.has("--keep-deleted") || i.has("--verify-every");
+  const bool is_new = i.has("--failover-after") || i.has("--keep-deleted") ||
+                      i.has("--verify-every") || i.has("--moves-at-once") ||
+                      i.has("--shutdown-drain");
   return is_new ? make_from_level(plan, their_level) : nullptr;
 }
 
@@ -327,30 +339,32 @@ json joined_json(const pb::JoinResult& joined) {
 
 const noun& cluster_noun() {
   static const noun all{
-      .commands =
-          {command_spec{"cluster", "status", no_args, status_flags,
-                        "show the leader, the members and the log", "cluster status",
-                        action::request, cluster_status},
-           cluster_plan_command(),
-           command_spec{"cluster", "set", no_args, set_flags,
-                        "set how many members vote, and how soon VMs fail over",
-                        "cluster set --voters 5", action::request, cluster_set, make_cluster_set},
-           command_spec{"cluster", "join", join_args, no_flags,
-                        "admit a node, which starts as a learner", "cluster join 4 127.0.0.1:7004",
-                        action::request, cluster_join},
-           command_spec{"cluster", "remove", node_arg, remove_flags, "remove a node for good",
-                        "cluster remove 3", action::request, cluster_remove, make_removal},
-           command_spec{"cluster", "transfer", node_arg, no_flags, "make a node the leader",
-                        "cluster transfer 2", action::request, cluster_transfer},
-           command_spec{"cluster", "digest", no_args, digest_flags,
-                        "show a hash of this node's replicated state", "cluster digest --at 42",
-                        action::request, cluster_digest},
-           command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
-                        "cluster snapshot", action::request, cluster_snapshot},
-           command_spec{"cluster", "backup", backup_args, no_flags,
-                        "save the state of the cluster, without VMs' disks, in a local file",
-                        "cluster backup today.blx", action::request, cluster_backup, make_backup},
-           cluster_rekey_command()},
+      .commands = {command_spec{"cluster", "status", no_args, status_flags,
+                                "show the leader, the members and the log", "cluster status",
+                                action::request, cluster_status},
+                   cluster_plan_command(),
+                   command_spec{"cluster", "set", no_args, set_flags,
+                                "set how many members vote, and how soon VMs fail over",
+                                "cluster set --voters 5", action::request, cluster_set,
+                                make_cluster_set},
+                   command_spec{"cluster", "join", join_args, no_flags,
+                                "admit a node, which starts as a learner",
+                                "cluster join 4 127.0.0.1:7004", action::request, cluster_join},
+                   command_spec{"cluster", "remove", node_arg, remove_flags,
+                                "drain a node, then remove it for good", "cluster remove 3",
+                                action::request, cluster_remove, make_removal},
+                   command_spec{"cluster", "transfer", node_arg, no_flags, "make a node the leader",
+                                "cluster transfer 2", action::request, cluster_transfer},
+                   command_spec{"cluster", "digest", no_args, digest_flags,
+                                "show a hash of this node's replicated state",
+                                "cluster digest --at 42", action::request, cluster_digest},
+                   command_spec{"cluster", "snapshot", no_args, no_flags, "write a snapshot now",
+                                "cluster snapshot", action::request, cluster_snapshot},
+                   command_spec{
+                       "cluster", "backup", backup_args, no_flags,
+                       "save the state of the cluster, without VMs' disks, in a local file",
+                       "cluster backup today.blx", action::request, cluster_backup, make_backup},
+                   cluster_rekey_command()},
       .views = {{pb::Answer::kStatusFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    return status_text(r, inv, columns);

@@ -186,7 +186,9 @@ std::string fate_text(const pb::Fate& fate, const pb::Forecast& f, const node_na
   const bool is_new = std::ranges::find(f.added(), fate.to()) != f.added().end();
   const auto to = (is_new ? "new node " : "node ") + names.of(fate.to());
   if (fate.what() == pb::Fate::STARTS) return "starts on " + to;
-  if (fate.what() == pb::Fate::MOVES) return "moves to " + to;
+  if (fate.what() == pb::Fate::MOVES && fate.live()) return "moves live to " + to;
+  if (fate.what() == pb::Fate::MOVES)
+    return "moves to " + to + (fate.note().empty() ? "" : ", cold: " + printable(fate.note()));
   if (fate.note().empty()) return words_of(fate.what()).of_one;
   const std::string before_note = fate.fixes().empty() ? ": " : "; fix: ";
   return words_of(fate.what()).of_one + before_note + printable(fate.note());
@@ -241,7 +243,7 @@ json forecast_json(const pb::Forecast& f) {
     return json{{"name", fate.name()},         {"tenant", fate.tenant()},
                 {"priority", fate.priority()}, {"fate", words_of(fate.what()).key},
                 {"from", fate.from()},         {"to", fate.to()},
-                {"note", fate.note()}};
+                {"live", fate.live()},         {"note", fate.note()}};
   }));
   out["truncated"] = f.truncated();
   return out;

@@ -1,7 +1,8 @@
 // `node drain`: says what cannot leave the node, then tells the cluster, then waits until nothing
 // is there any more and what has left runs elsewhere. Who drains the next node then takes no second
-// VM of a service down. A VM that boots its own system is `running` before its guest is up, so it
-// has to run for a while (--settle). One that ran here and fails there ends the wait with an error.
+// VM of a service down. A VM that boots its own system is `running` before its guest is up, so
+// after a cold move it has to run for a while (--settle). One that ran here and fails there ends
+// the wait with an error.
 //
 //   cluster status ─► vm list ─► room elsewhere? ─► [refuse] ─► drain it ─► vm list, ... ─► done
 //                                      ▲                                      │
@@ -18,6 +19,7 @@
 #include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/drains.hpp"
 #include "runtime/repl/elsewhere.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -49,17 +51,54 @@ bool is_failing(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
 }
 
+/// The VMs that cannot move live, by the reason.
+std::string cold_moves_in(const command_result& forecast) {
+  if (!forecast.ok()) return {};
+  std::map<std::string, some_names> by_reason;
+  for (const auto& fate : forecast.answer->forecast().vms())
+    if (fate.what() == pb::Fate::MOVES && !fate.live() && !fate.note().empty())
+      by_reason[printable(fate.note())].add(shown_name(fate.tenant(), fate.name()));
+  std::string out;
+  for (const auto& [why, names] : by_reason)
+    out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
+  return out;
+}
+
+/// A stopped VM has room only where its disk is not, and nothing else is on its way.
+bool is_stuck_by_copies(const pb::Task& task) {
+  const auto has_no_room = [](const pb::Why& w) {
+    return w.because().code() == pb::Why::NO_ROOM_BY_COPY;
+  };
+  const auto stays = [&](const pb::Why& w) {
+    const auto& why = w.because();
+    return has_no_room(w) || why.code() == pb::Why::IS_BOUND ||
+           why.code() == pb::Why::FITS_NOWHERE ||
+           (why.code() == pb::Why::COPY_IS_HERE && why.n_size() != 0 && why.n(0) == 1);
+  };
+  return task.more_waits() == 0 && std::ranges::any_of(task.waits(), has_no_room) &&
+         std::ranges::all_of(task.waits(), stays);
+}
+
 /// What has been seen of a VM that leaves the node. Times are this side's.
 class departure {
  public:
   /// `was_well`: it had not failed before the drain.
-  departure(const pb::Vm& vm, bool was_well) : was_well_(was_well), crashes_(vm.crashes()) {}
+  departure(const pb::Vm& vm, bool was_well)
+      : was_well_(was_well), crashes_(vm.crashes()), last_move_(vm.moved().index()) {}
 
-  void still_here(const pb::Vm& vm) { crashes_ = vm.crashes(); }
+  void still_here(const pb::Vm& vm) {
+    crashes_ = vm.crashes();
+    last_move_ = vm.moved().index();
+  }
+  /// Its guest has not booted there.
+  [[nodiscard]] bool has_moved_live(const pb::Vm& vm) const {
+    return vm.moved().index() != last_move_ && vm.moved().outcome() == pb::Moved::ARRIVED;
+  }
 
   /// One look at it, elsewhere. True: nobody waits for it any more.
   bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
     if (!was_well_) return !is_starting(vm);
+    if (vm.has_arrival()) return false;  // its memory is on its way
     const bool runs = runs_well(vm);
     const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
     crashes_ = vm.crashes();
@@ -94,6 +133,7 @@ class departure {
 
   bool was_well_;
   std::uint32_t crashes_;
+  std::uint64_t last_move_;  // pb::Moved.index, before it left
   bool is_lost_ = false;
   std::optional<std::uint64_t> runs_since_ms_;
   std::optional<std::uint64_t> fails_since_ms_;
@@ -103,7 +143,8 @@ class departure {
 
 class drain final : public procedure {
  public:
-  explicit drain(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+  drain(const procedure_plan& plan, bool waits_for_copies)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), waits_for_copies_(waits_for_copies) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
@@ -129,6 +170,10 @@ class drain final : public procedure {
       case stage::room:
       case stage::in_vain:
         return on_room(r, now);
+      case stage::forecast:
+        return tell(cold_moves_in(result_of(r)), now);
+      case stage::why:
+        return on_task(result_of(r));
       case stage::told:
         told_ = result_of(r);
         if (!told_.ok()) return finish_with(told_);
@@ -148,7 +193,18 @@ class drain final : public procedure {
   }
 
  private:
-  enum class stage : std::uint8_t { votes, before, disks, room, told, leaving, loose, in_vain };
+  enum class stage : std::uint8_t {
+    votes,
+    before,
+    disks,
+    room,
+    forecast,
+    told,
+    leaving,
+    loose,
+    in_vain,
+    why
+  };
 
   /// 0: the cluster knows no tasks, or was not told yet.
   [[nodiscard]] std::uint64_t task_id() const {
@@ -167,6 +223,7 @@ class drain final : public procedure {
   /// A node that is emptied is switched off next, as a rule.
   task::step judge_votes(const command_result& r, task_clock now) {
     if (!r.ok()) return finish_with(r);
+    has_forecasts_ = r.answer->status().level() >= drains_level;
     for (const auto& m : r.answer->status().members()) {
       if (m.id() != node_ && m.role() != "witness" && m.state() == "ready") others_.insert(m.id());
       if (m.id() == node_) was_draining_ = m.state() == "draining";
@@ -241,9 +298,27 @@ class drain final : public procedure {
     if (!room_.take(r)) return room_.ask(until_.left_ms(now));
     if (at_ == stage::room) return begin(now);
     at_ = stage::leaving;
-    if (!room_.is_stuck() || !copied_.empty())
-      return {.what = kind::wait, .wait_ms = look_every_ms};
-    return give_up(room_.text());
+    return !room_.is_stuck() || !copied_.empty() ? ask_why() : give_up(room_.text());
+  }
+
+  /// Nothing has changed for a while.
+  task::step ask_why() {
+    in_vain_ = 0;
+    if (task_id() == 0) return {.what = kind::wait, .wait_ms = look_every_ms};
+    at_ = stage::why;
+    return ask_for_task(task_id());
+  }
+
+  task::step on_task(const command_result& r) {
+    at_ = stage::leaving;
+    task::step out{.what = kind::wait, .wait_ms = look_every_ms};
+    task_has_ended_ = r.failure.code == errc::not_found;
+    if (!r.ok() || r.answer->tasks().items().empty()) return out;
+    const auto& seen = r.answer->tasks().items(0);
+    auto why = waits_text(seen);
+    if (is_stuck_by_copies(seen)) return give_up(why);
+    if (why != why_said_) out.note = why_said_ = std::move(why);
+    return out;
   }
 
   /// What is left there has no room elsewhere.
@@ -290,7 +365,9 @@ class drain final : public procedure {
       known = left_.try_emplace(name, vm, true).first;
     }
     auto& seen = known->second;
-    const bool may_fail_soon = boots_its_own_system(vm.spec()) && vm.health() != pb::HEALTH_WELL;
+    const bool has_booted = !seen.has_moved_live(vm);
+    const bool may_fail_soon =
+        has_booted && boots_its_own_system(vm.spec()) && vm.health() != pb::HEALTH_WELL;
     const auto usual_ms = may_fail_soon ? usual_settle_ms : 0;
     if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
     if (seen.is_lost() && !lost_)
@@ -334,9 +411,18 @@ class drain final : public procedure {
     if (!stays.empty() && !inv_.has("--leave"))
       return finish_with(make_error(errc::invalid_state, stays,
                                     "`vm explain NAME` says more; --leave drains the rest"));
+    if (!has_forecasts_ || here_.empty()) return tell({}, now);
+    at_ = stage::forecast;
+    pb::Query q;
+    q.mutable_cluster_plan()->add_drain(node_);
+    return ask_briefly(q);
+  }
+
+  task::step tell(const std::string& cold, task_clock now) {
     at_ = stage::told;
     auto out = send(inv_, now);
-    out.note = stays;
+    out.note = what_stays();
+    out.note += (out.note.empty() || cold.empty() ? "" : "; ") + cold;
     return out;
   }
 
@@ -357,10 +443,14 @@ class drain final : public procedure {
   task::step go_on(task_clock now) {
     if (lost_) return finish_with(*lost_);
     const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
-    if (!has_all_of_some && starting_.empty() && (copies_.empty() || inv_.has("--leave")))
+    if (!has_all_of_some && starting_.empty() && (copies_.empty() || !waits_for_copies_))
       return finish_with(told_);
     task::step out{.what = kind::wait, .wait_ms = look_every_ms};
     const auto text = what_is_left();
+    if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
+      return finish_with(
+          make_error(errc::cancelled, "the drain was ended; " + text,
+                     "`event list --from " + std::to_string(task_id()) + "` says by whom"));
     if (text != said_) {
       out.note = said_ = text;
       in_vain_ = 0;
@@ -374,11 +464,13 @@ class drain final : public procedure {
     }
     if (!alone_.empty() && here_.empty() && copied_.empty())
       return give_up("no other node can have a copy of " + alone_.text());
-    return out;
+    return ask_why();
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
+  const bool waits_for_copies_;
+  bool has_forecasts_ = false;  // and tasks
   std::uint64_t node_ = 0;
   deadline until_;
   stage at_ = stage::votes;
@@ -390,6 +482,7 @@ class drain final : public procedure {
   some_names stay_copies_;
   std::optional<std::uint64_t> settle_ms_;  // as it was given
   bool was_draining_ = false;
+  bool task_has_ended_ = false;            // before the last look
   std::map<std::string, departure> left_;  // VMs that were there, and could leave
   std::optional<error> lost_;              // of the first of these that has failed elsewhere
   some_names starting_;                    // of these, that do not run yet
@@ -399,13 +492,19 @@ class drain final : public procedure {
   int in_vain_ = 0;                        // looks at which nobody had left
   std::set<std::uint64_t> others_;         // that could take something
   std::string said_;
+  std::string why_said_;  // what the task waits for
   command_result told_;
 };
 
 }  // namespace
 
 std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
-  return plan.who == asker::person ? std::make_unique<drain>(plan) : nullptr;
+  if (plan.who != asker::person) return nullptr;
+  return std::make_unique<drain>(plan, !plan.inv.has("--leave"));
+}
+
+std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan) {
+  return std::make_unique<drain>(plan, true);
 }
 
 }  // namespace blixard::repl

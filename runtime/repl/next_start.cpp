@@ -3,6 +3,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/vm_cpu.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -77,6 +78,7 @@ std::string next_start_text(const pb::Vm& vm) {
   changes out;
   if (vm.desired() == pb::DESIRED_DELETED) return {};  // there is no next one
   add_size(vm, out);
+  if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.say(cpu);
   add_next(vm, out);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.say("on another node: '" +

@@ -5,6 +5,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/drains.hpp"
 #include "runtime/repl/figures.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
@@ -12,6 +13,7 @@
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
+#include "runtime/repl/vm_cpu.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -27,6 +29,9 @@ constexpr std::array drain_flags{
     flag_spec{.name = "--settle",
               .value = "DURATION",
               .help = "moved VMs must run this long [10s if they have their own OS, else 0]"}};
+
+constexpr std::array undrain_flags{
+    flag_spec{.name = "--back", .help = "bring back the VMs that it had before its last drain"}};
 
 template <bool On>
 result cordon(const invocation& i, const request_context& c) {
@@ -47,6 +52,7 @@ result node_drain(const invocation& i, const request_context& c) {
   pb::Command command;
   command.mutable_node_drain()->set_node(*node);
   command.mutable_node_drain()->set_drain(On);
+  command.mutable_node_drain()->set_back(!On && i.has("--back"));
   return propose(frame_kind::command, command, c);
 }
 
@@ -114,6 +120,12 @@ std::string host_text(const pb::Node& n) {
          " memory, " + format_size(n.host().disk_bytes()) + " disk";
 }
 
+std::string cpus_text(const pb::QemuOffer& qemu) {
+  std::string out;
+  for (const auto& model : qemu.cpus()) out += (out.empty() ? "" : ", ") + printable(model);
+  return out;
+}
+
 /// Nodes of the first releases do not say what they are by now.
 std::string shown_state(const pb::Node& n) {
   if (!n.condition().empty()) return n.condition();
@@ -141,6 +153,10 @@ std::string node_text(const pb::Node& n) {
   f.add("host", host_text(n));
   f.add("overcommit", n.overcommit());
   f.add("backends", dash_if(n.backends().empty(), backends_text(n)));
+  const auto& qemu = n.qemu();
+  f.add("qemu",
+        printable(qemu.version() + (qemu.types().empty() ? "" : ", machine " + qemu.types(0))));
+  f.add("cpu models", cpus_text(qemu));
   f.add("network", n.network() + (n.network_reason().empty() ? "" : ": " + n.network_reason()));
   f.add("labels", labels_text(n.labels()));
   f.add("version", n.version());
@@ -198,11 +214,13 @@ json node_json(const pb::Node& node) {
           {"state", state_for_programs(shown_state(node))},
           {"cordoned", node.cordoned()},
           {"draining", node.draining()},
+          {"drained_vms", node.drained_size()},
           {"capacity", resources_json(node.capacity())},
           {"allocated", resources_json(node.allocated())},
           {"labels", labels_json(node.labels())},
           {"backends", std::move(backends)},
           {"accelerator", node.accelerator()},
+          {"qemu", qemu_json(node)},
           {"version", node.version()},
           {"incarnation", node.incarnation()},
           {"level", node.level()},
@@ -238,9 +256,9 @@ const noun& node_noun() {
                    command_spec{"node", "drain", node_arg, drain_flags,
                                 "move all VMs, and copies of disks, to other nodes", "node drain 2",
                                 action::request, node_drain<true>, make_drain},
-                   command_spec{"node", "undrain", node_arg, no_flags,
+                   command_spec{"node", "undrain", node_arg, undrain_flags,
                                 "stop draining a node, and place new VMs on it again",
-                                "node undrain 2", action::request, node_drain<false>},
+                                "node undrain 2", action::request, node_drain<false>, make_undrain},
                    node_invite_command()},
       .views = {{pb::Answer::kNodesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {

@@ -113,7 +113,8 @@ bool names_a_node(const invocation& inv) {
 }
 
 bool tells_of_nodes_meanwhile(const invocation& inv) {
-  return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain";
+  return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
+         inv.has("--back");
 }
 
 tl::expected<void, error> put_numbers(const node_names& names, invocation& inv) {

@@ -1,8 +1,18 @@
-// `cluster remove`: says who runs on the node, or has a disk there, before it goes.
+// `cluster remove`: says who runs on the node, or has a disk there, and drains it before it goes.
+//
+//   look ─► [ask] ─► drain ─► look again ─► [ask about what is left] ─► remove
+//
+// A node is drained only where it is up, and another one could take something. Nor is it in a
+// cluster with members of the first releases.
 #include <algorithm>
+#include <optional>
+#include <utility>
 
 #include "messages/cluster.pb.h"
+#include "messages/vm_copies.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/drains.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 
@@ -11,83 +21,205 @@ namespace {
 
 using kind = task::step::kind;
 
+/// What is on a node.
+struct node_contents {
+  pages vms{std::vector<std::string>{"vm", "list"}};
+  loose_disks loose;
+  some_names running;
+  some_names disks;
+  some_names deleted;  // in the trash, with their only good copy there
+
+  [[nodiscard]] bool has_none_to_move() const { return running.empty() && disks.empty(); }
+  /// To follow "node 2".
+  [[nodiscard]] std::string text() const {
+    std::string out;
+    const auto add = [&out](const std::string& what, const some_names& names, const char* end) {
+      if (!names.empty()) out += (out.empty() ? " " : ", and ") + what + names.text() + end;
+    };
+    add("still runs ", running, "");
+    add("has disks of ", disks, "");
+    add("has the only copy of the deleted ", deleted,
+        ", which `vm undelete` then cannot bring back");
+    return out;
+  }
+};
+
 class removal final : public procedure {
  public:
-  explicit removal(const procedure_plan& plan)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), vms_({"vm", "list"}) {}
+  explicit removal(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
     if (!checked) return finish_with(checked.error());
     node_ = parse_unsigned(inv_.args[0]).value_or(0);
-    until_ = deadline(now, timeout_ms_);
-    looks_until_ = deadline(now, timeout_ms_ / 2);  // the removal wants some time, too
-    return vms_.ask(now, looks_until_.left_ms(now));
+    return look(now);
   }
 
-  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    if (asked_) return finish_with(result_of(r));
-    if (looks_at_disks_) return on_disks(r, now);
-    const bool done = vms_.take(r);
-    if (vms_.page().ok())
-      for (const auto& vm : vms_.page().answer->vms().vms()) look_at(vm);
-    if (!done) return vms_.ask(now, looks_until_.left_ms(now));
-    looks_at_disks_ = true;
-    return loose_.ask(inv_, now, looks_until_.left_ms(now));
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    switch (at_) {
+      case stage::vms:
+        return on_vms(r, now);
+      case stage::disks:
+        return on_disks(r, now);
+      case stage::members:
+        return on_members(result_of(r), now);
+      case stage::trash:
+        return on_trash(result_of(r), now);
+      case stage::drain:
+        return after_drain(drain_->on_reply(r, now, which), now);
+      case stage::removal:
+        break;
+    }
+    return finish_with(result_of(r));
   }
 
-  task::step on_disks(const reply& r, task_clock now) {
-    const bool done = loose_.take(r);
-    loose_.add_bound(node_, disks_, disks_);
-    if (!done) return loose_.ask(inv_, now, looks_until_.left_ms(now));
-    if (running_.empty() && disks_.empty()) return remove(now);  // also where nobody could tell
-    task::step out{.what = kind::ask};
-    out.note = "node " + inv_.args[0];
-    if (!running_.empty()) out.note += " still runs " + running_.text();
-    if (!disks_.empty())
-      out.note += std::string(running_.empty() ? "" : ", and") + " has disks of " + disks_.text();
-    out.question = "Remove node " + inv_.args[0] + " for good?";
-    if (!inv_.has("--yes")) return out;
-    auto next = remove(now);
-    next.note = std::move(out.note);
-    return next;
-  }
+  task::step on_timer(task_clock now) override { return after_drain(drain_->on_timer(now), now); }
 
   task::step on_choice(bool yes, task_clock now) override {
-    if (!yes) return finish_with(make_error(errc::cancelled, "nothing was done"));
+    if (!yes)
+      return finish_with(
+          drain_ ? make_error(errc::cancelled, "the node was drained, and not removed",
+                              "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
+                 : make_error(errc::cancelled, "nothing was done"));
     until_ = deadline(now, timeout_ms_);  // however long the answer took
-    return remove(now);
+    return go_on(now);
+  }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    const auto goes_on = at_ == stage::drain ? drain_->what_goes_on() : std::string{};
+    return goes_on.empty() ? goes_on : "the node is not removed; " + goes_on;
   }
 
  private:
+  enum class stage : std::uint8_t { vms, disks, members, trash, drain, removal };
+
+  task::step look(task_clock now) {
+    until_ = deadline(now, timeout_ms_);
+    looks_until_ = deadline(now, timeout_ms_ / 2);  // the removal wants some time, too
+    at_ = stage::vms;
+    return there_.emplace().vms.ask(now, looks_until_.left_ms(now));
+  }
+
+  task::step on_vms(const reply& r, task_clock now) {
+    const bool done = there_->vms.take(r);
+    if (there_->vms.page().ok())
+      for (const auto& vm : there_->vms.page().answer->vms().vms()) look_at(vm);
+    if (!done) return there_->vms.ask(now, looks_until_.left_ms(now));
+    at_ = stage::disks;
+    return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+  }
+
+  task::step on_disks(const reply& r, task_clock now) {
+    const bool done = there_->loose.take(r);
+    there_->loose.add_bound(node_, there_->disks, there_->disks);
+    if (!done) return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+    if (drain_) return decide(now);
+    at_ = stage::members;
+    pb::Query q;
+    q.mutable_cluster_status();
+    return send(q, now);
+  }
+
+  task::step on_members(const command_result& r, task_clock now) {
+    if (!r.ok() || r.answer->status().level() < drains_level) return decide(now);
+    bool is_up = false;
+    bool has_others = false;
+    for (const auto& m : r.answer->status().members()) {
+      if (m.role() == "witness") continue;
+      if (m.id() == node_) is_up = is_healthy_state(m.state()) || m.state() == "disk_full";
+      if (m.id() != node_ && m.state() == "ready") has_others = true;
+    }
+    can_drain_ = is_up && has_others && !inv_.has("--no-drain");
+    at_ = stage::trash;
+    pb::Query q;
+    q.mutable_trash_list();
+    return send(q, now);
+  }
+
+  task::step on_trash(const command_result& r, task_clock now) {
+    if (!r.ok()) return decide(now);
+    const auto& trash = r.answer->trash();
+    for (const auto& deleted : trash.items())
+      if (is_only_there(deleted.vm())) there_->deleted.add(shown_name(deleted.vm().spec()));
+    if (!trash.truncated()) return decide(now);
+    pb::Query q;
+    q.mutable_trash_list()->set_after(trash.next());
+    return send(q, now);
+  }
+
+  [[nodiscard]] bool drains_first() const {
+    return can_drain_ && !drain_ && !there_->has_none_to_move();
+  }
+
+  task::step decide(task_clock now) {
+    const auto contents = there_->text();
+    if (contents.empty()) return remove(now);  // also where nobody could tell
+    const auto node = "node " + inv_.args[0];
+    task::step out{.what = kind::ask};
+    out.question = drains_first() ? "Drain " + node + ", then remove it for good?"
+                                  : "Remove " + node + " for good?";
+    if (inv_.has("--yes")) out = go_on(now);
+    out.note = node + contents;
+    return out;
+  }
+
+  task::step go_on(task_clock now) {
+    if (!drains_first()) return remove(now);
+    const auto words = parse_command(
+        std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
+    if (!words) return finish_with(words.error());
+    drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_});
+    at_ = stage::drain;
+    return drain_->start(now);
+  }
+
+  task::step after_drain(task::step step, task_clock now) {
+    if (step.what != kind::finish) return step;
+    if (!step.result->ok()) {
+      const auto& why = step.result->failure;
+      return finish_with(
+          make_error(why.code, "the node is not removed: " + why.message,
+                     why.hint + (why.hint.empty() ? "" : "; ") + "--no-drain removes it as it is"));
+    }
+    auto out = look(now);
+    out.note = std::move(step.note);
+    return out;
+  }
+
   void look_at(const pb::Vm& vm) {
-    if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED) running_.add(shown_name(vm.spec()));
-    const auto is_there = [&](const pb::Disk& d) {
-      return std::ranges::find(d.copies(), node_, &pb::Disk::Copy::node) != d.copies().end();
-    };
-    if (std::ranges::any_of(vm.disks(), is_there)) disks_.add(shown_name(vm.spec()));
+    if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED)
+      there_->running.add(shown_name(vm.spec()));
+    if (copy_on(vm, node_id{node_}) != nullptr) there_->disks.add(shown_name(vm.spec()));
+  }
+
+  [[nodiscard]] bool is_only_there(const pb::Vm& vm) const {
+    return is_good_on(vm, node_id{node_}) &&
+           std::ranges::count_if(vm.disks(0).copies(), is_good) == 1;
+  }
+
+  [[nodiscard]] task::step send(const pb::Query& q, task_clock now) const {
+    request_context c;
+    c.timeout_ms = looks_until_.left_ms(now);
+    return send_one(build::make_request(frame_kind::query, q, c));
   }
 
   task::step remove(task_clock now) {
-    asked_ = true;
+    at_ = stage::removal;
     request_context c;
     c.now_ms = now.wall_ms;
     c.timeout_ms = until_.left_ms(now);
-    auto r = inv_.spec->build(inv_, c);
-    return send_one(std::move(r));
+    return send_one(inv_.spec->build(inv_, c));
   }
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   std::uint64_t node_ = 0;
+  stage at_ = stage::vms;
   deadline until_;
   deadline looks_until_;
-  pages vms_;
-  some_names running_;
-  some_names disks_;
-  loose_disks loose_;
-  bool looks_at_disks_ = false;
-  bool asked_ = false;  // for the removal itself
+  std::optional<node_contents> there_;
+  bool can_drain_ = false;
+  std::unique_ptr<procedure> drain_;  // once it has begun
 };
 
 }  // namespace

@@ -160,6 +160,7 @@ constexpr std::array rows{
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.health().boot_seconds(), t.health().boot_seconds());
         }},
+    row{"--cpu", [](const vm_spec& a, const vm_spec& t) { return is_so(a.cpu(), t.cpu()); }},
     row{"--stop-timeout",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.stop_timeout_seconds(), t.stop_timeout_seconds());

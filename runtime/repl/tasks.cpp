@@ -224,6 +224,7 @@ json task_json(const pb::Task& t) {
           {"part_of", known(t.part_of() != 0, t.part_of())},
           {"since_ms", known(t.since_ms() != 0, t.since_ms())},
           {"age_ms", known(t.has_age_ms(), t.age_ms())},
+          {"back", t.back()},
           {"cancelled", t.cancelled()},
           {"percent", known(t.has_percent(), t.percent())},
           {"step", known(t.has_progress(), name_among(task_steps, p.step()))},

@@ -82,7 +82,7 @@ constexpr std::uint32_t newer_flags_level = 2;
 /// Members of earlier releases would leave out what it asks for, without a word.
 bool has_newer_flags(const invocation& i) {
   return std::ranges::any_of(i.flags, [](const auto& flag) {
-    return flag.first == "--after" || flag.first == "--spread" ||
+    return flag.first == "--after" || flag.first == "--spread" || flag.first == "--cpu" ||
            flag.first.starts_with("--health");
   });
 }

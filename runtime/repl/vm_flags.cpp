@@ -5,6 +5,7 @@
 #include <unordered_set>
 
 #include "messages/limits.hpp"
+#include "messages/machines.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/flags.hpp"
@@ -27,6 +28,9 @@ constexpr std::array all_flags{
               .kind = completes::vm},
     flag_spec{.name = "--if-missing", .help = "succeed also if such a VM exists already"},
     flag_spec{.name = "--vcpus", .value = "N", .help = "virtual CPUs [1]"},
+    flag_spec{.name = "--cpu",
+              .value = "MODEL",
+              .help = "auto: the best that all nodes have; host: moves only cold [auto]"},
     flag_spec{.name = "--memory", .value = "SIZE", .help = "memory, such as 512M [256M]"},
     flag_spec{.name = "--disk", .value = "SIZE", .help = "size of a disk of its own [none]"},
     flag_spec{.name = "--copies",
@@ -151,6 +155,7 @@ constexpr flag_spec as_created(std::string_view name) {
 
 constexpr std::array changing_flags{
     as_created("--vcpus"),
+    as_created("--cpu"),
     as_created("--memory"),
     flag_spec{.name = "--disk", .value = "SIZE", .help = "make its own disk larger"},
     as_created("--copies"),
@@ -269,6 +274,7 @@ checked fill_copy_lag(const invocation& i, pb::VmSpec& spec) {
 }
 
 checked fill_resources(const invocation& i, pb::VmSpec& spec) {
+  if (const auto cpu = i.value("--cpu")) spec.set_cpu(*cpu == auto_cpu ? "" : std::string{*cpu});
   return put_number(i, "--vcpus", {1, 1024}, [&](auto n) { spec.set_vcpus(n); })
       .and_then([&] { return put_size(i, "--memory", [&](auto n) { spec.set_memory_bytes(n); }); })
       .and_then([&] { return put_size(i, "--disk", [&](auto n) { spec.set_disk_bytes(n); }); })

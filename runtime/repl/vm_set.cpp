@@ -39,6 +39,7 @@ constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumb
                                  given{"--no-labels", pb::VmSpec::kLabelsFieldNumber},
                                  given{"--restart", pb::VmSpec::kRestartFieldNumber},
                                  given{"--no-health", pb::VmSpec::kHealthFieldNumber},
+                                 given{"--cpu", pb::VmSpec::kCpuFieldNumber},
                                  given{"--copies", pb::VmSpec::kCopiesFieldNumber},
                                  given{"--copy-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},

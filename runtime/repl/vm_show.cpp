@@ -18,6 +18,7 @@
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_cpu.hpp"
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
@@ -357,6 +358,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("backend", backend_text(vm));
   f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
   f.add("vcpus", std::to_string(spec.vcpus()));
+  f.add("cpu", cpu_text(vm));
   f.add("memory", format_size(spec.memory_bytes()));
   f.add("next start", next_start_text(vm));
   add_disks(vm, names, f);
@@ -415,6 +417,7 @@ json vm_json(const pb::Vm& vm) {
       {"reason", vm.reason()},
       {"accelerator", vm.accelerator()},
       {"vcpus", spec.vcpus()},
+      {"cpu", cpu_json(vm)},
       {"memory_bytes", spec.memory_bytes()},
       {"disk_bytes", spec.disk_bytes()},
       {"labels", labels_json(spec.labels())},

@@ -69,6 +69,9 @@ command_gist of_settings(const pb::ClusterSettings& set) {
     add_setting(out, s::kKeepDeletedSecondsFieldNumber, set.keep_deleted_seconds());
   if (set.has_verify_every_seconds())
     add_setting(out, s::kVerifyEverySecondsFieldNumber, set.verify_every_seconds());
+  if (set.has_moves_at_once()) add_setting(out, s::kMovesAtOnceFieldNumber, set.moves_at_once());
+  if (set.has_shutdown_drain_seconds())
+    add_setting(out, s::kShutdownDrainSecondsFieldNumber, set.shutdown_drain_seconds());
   return out;
 }
 

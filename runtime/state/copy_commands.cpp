@@ -1,16 +1,13 @@
 // Copies of disks: the commands. The rules for one VM are in copies.hpp, where copies go in
-// copy_places.hpp, moves in moves.hpp.
-//
-// A node that drains is cordoned; the leader moves its VMs, a few at a time, and has other nodes
-// get the copies of disks that it keeps (runtime/consensus/copy_requests.cpp).
+// copy_places.hpp, moves in moves.hpp, drains in drains.hpp.
 #include <algorithm>
-#include <set>
 
 #include "messages/doubt.hpp"
 #include "messages/removals.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/disk_fitting.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/loose_copies.hpp"
@@ -55,12 +52,10 @@ class copy_commands : at_work {
 
   void change(const pb::CopiesChange& change, pb::Answer& answer);
   void place(const pb::CopyPlace& request, pb::Answer& answer);
-  void drain(const pb::NodeDrain& request, pb::Answer& answer);
 
  private:
   void leave_bad_copy(pb::Vm& vm, reason::Code why) const;
   [[nodiscard]] bool doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const;
-  void cancel_move(pb::Vm& vm) const;
   void drop_file(const pb::Vm& vm, node_id node);
 };
 
@@ -150,37 +145,6 @@ void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-void copy_commands::cancel_move(pb::Vm& vm) const {
-  if (vm.move_to() != 0 && level() >= tasks_level)
-    note(vm, now(), make_reason(reason::MOVE_CANCELLED, {vm.node()}));
-  vm.clear_move_to();
-}
-
-void copy_commands::drain(const pb::NodeDrain& request, pb::Answer& answer) {
-  const node_id id{request.node()};
-  const auto old = vms_and_nodes.node(id);
-  if (!old || old->state() == pb::NODE_LEFT)
-    return refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");
-  pb::NodeCordon cordon;
-  cordon.set_node(id.value());
-  cordon.set_cordon(request.drain());
-  pb::Node next = *old;
-  next.set_draining(request.drain());
-  if (request.drain()) begin_drain(*this, next);
-  vms_and_nodes.put_node(std::move(next));
-  cordon_node(*this, cordon, answer);
-  if (request.drain()) return;
-  // Who has not left yet stays.
-  const std::set<vm_id> here = vms_and_nodes.vms_on(id);
-  for (const vm_id vm : here) {
-    pb::Vm stays = *vms_and_nodes.vm(vm);
-    if (stays.move_to() == 0) continue;
-    if (is_leaving(stays)) stays.set_generation(stays.generation() + 1);
-    cancel_move(stays);
-    vms_and_nodes.put_vm(std::move(stays));
-  }
-}
-
 }  // namespace
 
 const noun& copy_noun() {
@@ -193,7 +157,7 @@ const noun& copy_noun() {
                    {c::kVmMoveFieldNumber, 1, proposer::client, room::not_needed,
                     needs::its_operator, run<&c::vm_move, move_vm>},
                    {c::kNodeDrainFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::operator_of_all, run<&c::node_drain, &copy_commands::drain>}},
+                    needs::operator_of_all, run<&c::node_drain, drain_node>}},
       .queries = {{.field = pb::Query::kMovePlanFieldNumber,
                    .needs = needs::sees_vm,
                    .answer = reply<&pb::Query::move_plan, plan_move>}}};

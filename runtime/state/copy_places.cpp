@@ -1,6 +1,7 @@
 #include "runtime/state/copy_places.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <string_view>
 #include <tuple>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "runtime/state/copies.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/scoring.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -54,6 +56,7 @@ pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
   out.set_tenant(spec.tenant());
   out.set_backend(pb::BACKEND_QEMU);
   *out.mutable_qemu() = spec.qemu();
+  out.set_cpu(spec.cpu());
   out.set_disk_bytes(disk_bytes_of(spec));
   *out.mutable_placement()->mutable_constraints() = spec.placement().constraints();
   return out;
@@ -112,6 +115,27 @@ class copy_plan {
   std::uint32_t staying_ = 0;
   std::uint32_t good_ = 0;  // of these
 };
+
+/// Puts the best candidate first that can take the VM live. Not one that its group would rather
+/// avoid: each such reason takes at least 1 from a score.
+void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb::Decision& out) {
+  options.listed_max = SIZE_MAX;
+  options.rejected_max = 0;
+  const auto all = plan(in, vm.spec(), options);
+  const auto live = std::ranges::find_if(all.candidates(), [&](const pb::NodeScore& c) {
+    return can_move_live(in, vm, node_id{c.node()});
+  });
+  if (live == all.candidates().end() ||
+      std::floor(live->score()) < std::min(std::floor(all.candidates(0).score()), 0.0))
+    return;
+  out.set_node(live->node());
+  auto& listed = *out.mutable_candidates();
+  if (listed.empty()) return;
+  const auto place = std::min<std::ptrdiff_t>(live - all.candidates().begin(), listed.size() - 1);
+  listed[static_cast<int>(place)] = *live;
+  std::rotate(listed.pointer_begin(), listed.pointer_begin() + place,
+              listed.pointer_begin() + place + 1);
+}
 
 }  // namespace
 
@@ -196,15 +220,25 @@ pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options op
   auto homes = homes_of(vm, in);
   std::erase_if(homes, [&](std::uint64_t home) {  // who moves a VM anywhere does not mean these
     const auto* n = in.find(node_id{home});
-    return home == vm.node() || n == nullptr || n->facts->cordoned();
+    return home == vm.node() || n == nullptr || n->facts->cordoned() ||
+           (in.level >= drains_level && n->facts->state() == pb::NODE_CORDONED);
   });
-  if (!homes.empty()) {
-    options.homes = homes;
-    auto out = plan(in, vm.spec(), options);
-    if (out.node() != 0) return out;
-  }
-  options.homes = {};
-  auto out = plan(in, vm.spec(), options);
+  const auto* from = in.find(node_id{vm.node()});
+  const bool may_be_live = from != nullptr && can_ever_move_live(vm, *from->facts, in.level);
+  const auto is_cold = [&](const pb::Decision& d) {
+    return may_be_live && !can_move_live(in, vm, node_id{d.node()});
+  };
+  const auto among = [&](std::span<const std::uint64_t> nodes) {
+    options.homes = nodes;
+    auto best = plan(in, vm.spec(), options);
+    if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
+    return best;
+  };
+  auto by_copy = homes.empty() ? pb::Decision{} : among(homes);
+  if (by_copy.node() != 0 && !is_cold(by_copy)) return by_copy;
+  auto out = among({});
+  // A whole disk is copied rather than a guest is ended.
+  if (by_copy.node() != 0) return out.node() != 0 && !is_cold(out) ? out : by_copy;
   if (out.node() != 0 || !vm.outgrown()) return out;
   auto as_it_was = as_it_runs_here(vm);
   as_it_was.clear_outgrown();

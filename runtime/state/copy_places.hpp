@@ -34,7 +34,8 @@ void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 [[nodiscard]] bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q);
 
 /// Where a VM could go from the node that it is on: to one that has a good copy of its disks and
-/// takes VMs, or else to any other. `options`: what is to be listed.
+/// takes VMs, or else to any other; but rather to one that can take it live. `options`: what is to
+/// be listed.
 [[nodiscard]] pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm,
                                         plan_options options);
 

@@ -8,6 +8,8 @@
 #include "messages/labels.hpp"
 #include "messages/limits.hpp"
 #include "messages/vm_copies.hpp"
+#include "runtime/state/level.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/text.hpp"
@@ -76,6 +78,9 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
     if (c.add(o)) return true;
   }
   if (!has_backend(*n.facts, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
+    return true;
+  if (r.in.level >= machines_level && !has_cpu(*n.facts, r.spec.cpu()) &&
+      c.add(of_kind(objection_kind::cpu)))
     return true;
   return r.needs_guest && !n.facts->guest_missing().empty() &&
          has_backend(*n.facts, pb::BACKEND_QEMU) && c.add(of_kind(objection_kind::guest));
@@ -179,6 +184,8 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
       return backend_reason(r, *n.facts);
     case guest:
       return make_reason(reason::LACKS_GUEST, {}, {n.facts->guest_missing()});
+    case cpu:
+      return lacks_cpu(*n.facts, r.spec.cpu());
     case label:
       return label_reason(r.spec.placement().constraints(o.constraint), *n.facts);
     case vcpus:
@@ -225,6 +232,7 @@ std::uint64_t effort(const objection& o) {
       const auto missing = static_cast<unsigned __int128>(o.need - o.free) * 1'000'000 / o.need;
       return (o.need > o.total ? 5 : 3) * step + static_cast<std::uint64_t>(missing);
     }
+    case cpu:
     case label:
       return 4 * step;
     case backend:

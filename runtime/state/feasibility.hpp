@@ -82,6 +82,7 @@ enum class objection_kind : std::uint8_t {
   state,
   backend,
   guest,  // there is nothing to boot
+  cpu,    // the model that the VM names
   label,
   vcpus,
   memory,

@@ -9,7 +9,9 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/planted.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/loose_copies.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/words/reasons.hpp"
@@ -189,21 +191,29 @@ pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) 
   return out;
 }
 
-/// As copy_requests::drain (runtime/consensus).
+/// As drain_requests (runtime/consensus).
 void forecast::move(subject& vm) {
   const auto& now = vm.now();
   if (!is_among(question_.drain(), now.node())) return;
-  const auto names = names_of(play_.nodes());
+  const auto& in = play_.nodes();
+  const auto names = names_of(in);
   vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
-  if (const auto binds = what_binds(now); !binds.empty())
-    return vm.fate->set_note("it " + std::string{binds} + " node " + names(now.node()));
-  const auto decision = plan_of_move(play_.nodes(), now, only_the_best);
-  const node_id to{now.move_to() != 0 ? now.move_to() : decision.node()};
-  if (!to) return say_what_helps(decision, names, *vm.fate);
-  if (now.desired() == pb::DESIRED_STOPPED && can_be_copied(now) && !is_good_on(now, to))
-    return vm.fate->set_note("it is stopped, and no node with a copy of its disk can take it");
-  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, to.value());
-  play_.move(vm.to_change(), to);
+  const auto way =
+      now.move_to() != 0 ? way_off{node_id{now.move_to()}, {}, {}} : way_of_drain(in, now);
+  if (way.stays.code() == words::reason::IS_BOUND)
+    return vm.fate->set_note("it " + std::string{what_binds(now)} + " node " + names(now.node()));
+  if (way.stays.code() == words::reason::FITS_NOWHERE)
+    return say_what_helps(way.plan, names, *vm.fate);
+  if (!way.to) return vm.fate->set_note("it " + words::say(way.stays));
+  const auto cold = now.has_moving() && !now.moving().live()
+                        ? now.moving().why()
+                        : why_not_live(now, *in.find(node_id{now.node()})->facts,
+                                       *in.find(way.to)->facts, in.level);
+  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, way.to.value());
+  vm.fate->set_live(cold.code() == words::reason::NOTHING);
+  if (now.desired() != pb::DESIRED_STOPPED)
+    vm.fate->set_note(words::say(cold, limits::level, names));
+  play_.move(vm.to_change(), way.to);
 }
 
 void forecast::move_copies(subject& vm) {

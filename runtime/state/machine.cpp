@@ -116,7 +116,8 @@ void machine::tables::apply(const entry& e, applied_result& out) {
     complete(vms_and_nodes.inventory(), *out.answer);
   }
   if (!out.changed.vms.empty() || !out.changed.nodes.empty()) follow_policies(at_work{*this});
-  if (out.changed.summary) follow_tasks(at_work{*this}, !out.changed.nodes.empty());
+  if (out.changed.summary || !out.changed.vms.empty())
+    follow_tasks(at_work{*this}, !out.changed.nodes.empty());
   vms_and_nodes.begin(e.index, nullptr);
   if (may_leave_events(*this)) record_events(*this, out.answer->error());
   sort_unique(out.changed.vms);

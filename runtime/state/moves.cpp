@@ -189,8 +189,10 @@ bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& 
     begin_move(w, vm);
   }
   const bool is_no_clients = w.tables.who.name().empty() && w.tables.who.from().empty();
-  if (request.anywhere() && is_no_clients)
+  if (is_no_clients && request.anywhere())
     join_drain(*w.vms_and_nodes.node(node_id{vm.node()}), vm);
+  else if (const auto target = w.vms_and_nodes.node(to); is_no_clients && target->returning())
+    join_drain(*target, vm);
   // What runs without copies goes by their rules from its next start on.
   if (can_be_copied(vm) && !is_copied(vm) && vm.desired() != pb::DESIRED_STOPPED)
     vm.set_restarts(vm.restarts() + 1);

@@ -13,6 +13,7 @@
 #include "runtime/state/condition.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disks.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/hosts.hpp"
 #include "runtime/state/level.hpp"
@@ -163,8 +164,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
   now.set_cordoned(old && old->cordoned());
   now.set_draining(old && old->draining());
-  if (level() >= tasks_level) now.clear_drain();
-  if (level() >= tasks_level && old && old->has_drain()) *now.mutable_drain() = old->drain();
+  if (level() >= drains_level) keep_drain(old.get(), now);
   now.set_removed(old && old->removed());
   now.set_state(state_while_there(now));
   if (now.address().empty() && old) now.set_address(old->address());
@@ -319,6 +319,7 @@ void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {
     release_vms_of(id, old->removed());
     pb::Node now = *vms_and_nodes.node(id);
     now.set_state(pb::NODE_DOWN);
+    if (level() >= drains_level) now.clear_evacuating();
     if (now.removed()) leave(now);
     vms_and_nodes.put_node(std::move(now));
   }
@@ -379,6 +380,7 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
   now.set_lease_seconds(std::max(old->lease_seconds(), lease.lease_seconds()));
   now.set_state(pb::NODE_CORDONED);  // until it is back nothing new is placed there
   vms_and_nodes.put_node(std::move(now));
+  evacuate(*this, id, lease.evacuate());
   show(*vms_and_nodes.inventory().find(id), answer);
 }
 

@@ -75,7 +75,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   // Where a disk is away, what would help names the VM.
   const std::string_view name = options.homes.empty() ? std::string_view{} : spec.name();
   // Lengths before what has one, so that no two shapes run together. Groups are counted per tenant.
-  const std::array<std::uint64_t, 15> head{options.resident.value(),
+  const std::array<std::uint64_t, 16> head{options.resident.value(),
                                            options.leaves.value(),
                                            options.seed,
                                            options.listed_max,
@@ -88,6 +88,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
                                            options.avoid.size(),
                                            options.homes.size(),
                                            name.size(),
+                                           spec.cpu().size(),
                                            static_cast<std::uint64_t>(spec.ports_size()),
                                            spec.tenant().size()};
   const auto& placement = spec.placement();
@@ -99,6 +100,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   out.append(reinterpret_cast<const char*>(options.avoid.data()), options.avoid.size_bytes());
   out.append(reinterpret_cast<const char*>(options.homes.data()), options.homes.size_bytes());
   out += name;
+  out += spec.cpu();
   for (const auto& p : spec.ports()) out += port_name(p.host());  // each begins with a '/'
   out += spec.tenant();
   const auto at = out.size();

@@ -8,6 +8,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/reach.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -41,6 +42,12 @@ void rehearsal::add(node_id id, const pb::WhatIf::NewNode& wanted) {
   node.set_incarnation(1);
   node.add_backends(pb::BACKEND_QEMU);
   node.add_backends(pb::BACKEND_PROCESS);
+  nodes().nodes.for_each([&](const node_usage& n) {  // it is like the newest node
+    if (!n.facts->has_qemu() || n.facts->removed()) return;
+    *node.mutable_qemu() = n.facts->qemu();
+    node.set_accelerator(n.facts->accelerator());
+    set_reach(node, reach_of(*n.facts));
+  });
   auto disk_bytes = wanted.disk_bytes();
   if (disk_bytes == 0)
     nodes().nodes.for_each(

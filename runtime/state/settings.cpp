@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "messages/failover.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/machine.hpp"
 #include "runtime/state/needs.hpp"
@@ -31,6 +32,17 @@ bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answe
   return false;
 }
 
+bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
+  if (moves_at_once(wanted) == 0 || moves_at_once(wanted) > moves_at_once_max)
+    refuse(answer, errc::invalid_argument,
+           "--moves-at-once must be from 1 to " + std::to_string(moves_at_once_max));
+  else if (shutdown_drain_seconds(wanted) > shutdown_drain_max_seconds)
+    refuse(answer, errc::invalid_argument,
+           "--shutdown-drain must be at most " + std::to_string(shutdown_drain_max_seconds / 60) +
+               "m");
+  return answer.error() == 0;
+}
+
 /// Shorter ones hold for a node once it says that it holds none of the longer ones (nodes.cpp).
 void lengthen_leases(const at_work& w) {
   const auto seconds = usual_lease_seconds(w.tables);
@@ -56,6 +68,7 @@ void set(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer
                  "of an even number no more may fail than of one less"));
   const auto failover = wanted.failover_after_seconds();
   if (wanted.has_failover_after_seconds() && !may_set_failover(w, failover, answer)) return;
+  if (w.level() >= drains_level && !may_set_drains(wanted, answer)) return;
   auto& table = std::get<settings_table>(w.tables.all);
   const auto* old = table.find(the_cluster);
   pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;

@@ -1,4 +1,6 @@
 // What a VM's spec must look like, and its defaults; see placement.hpp.
+#include <algorithm>
+#include <cctype>
 #include <set>
 #include <string_view>
 
@@ -8,6 +10,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/health.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
@@ -176,6 +179,15 @@ checked check_order_and_spread(const pb::VmSpec& s) {
   return {};
 }
 
+checked check_cpu(const pb::VmSpec& s) {
+  if (s.cpu().empty()) return {};
+  if (s.backend() == pb::BACKEND_PROCESS)
+    return invalid("a process has the CPU of its host", "leave --cpu out");
+  const auto is_plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-'; };
+  if (s.cpu().size() <= limits::name_max_bytes && std::ranges::all_of(s.cpu(), is_plain)) return {};
+  return invalid(quote(s.cpu()) + " is no CPU model", "`node show NODE` lists those of a node");
+}
+
 checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
   if (level == 0) return {};
   return check_images(s.qemu())
@@ -184,6 +196,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return check_copies(s); })
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return level < health_level ? checked{} : check_health(s); })
+      .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
       .and_then([&] { return check_first_boot(s); });
 }
 

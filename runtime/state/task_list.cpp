@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "messages/vm_copies.hpp"
-#include "runtime/state/copy_places.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/tasks.hpp"
@@ -55,20 +55,12 @@ bool has_guest(const pb::Vm& vm) {
          vm.phase() == pb::PHASE_PAUSED;
 }
 
-/// Which of the reasons of what_binds(), as IS_BOUND has them.
-std::uint64_t how_bound(const pb::Vm& vm) {
-  if (vm.spec().placement().node() == vm.node()) return 0;
-  return can_be_copied(vm) ? 2 : 1;
-}
-
 /// A drain, and what it waits for: first what somebody has to do something about.
 class drain_survey {
  public:
   explicit drain_survey(const node_usage& node) : task_(drain_of(*node.facts)) {
-    const auto left = std::accumulate(node.vms.begin(), node.vms.end(), std::uint64_t{0});
-    task_.set_vms(std::max(left, node.facts->drain().vms()));
-    task_.set_vms_done(task_.vms() - left);
-    if (task_.vms() != 0) task_.set_percent(percent_of(task_.vms_done(), task_.vms()));
+    not_done_ = task_.back() ? 0 : seated_on(node);
+    vms_ = node.facts->drain().vms();
   }
 
   /// A VM that is on the node, or waits for it.
@@ -81,25 +73,46 @@ class drain_survey {
       add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
     else if (vm.desired() == pb::DESIRED_DELETED)
       add(urgency::under_way, vm, make_reason(reason::IS_ENDING, {vm.node()}));
-    else if (!what_binds(vm).empty())
-      add(urgency::stuck, vm, make_reason(reason::IS_BOUND, {how_bound(vm)}));
-    else if (plans_++ < plans_of_a_drain_max &&
-             plan_of_move(in, vm, {.listed_max = 1, .rejected_max = 0}).node() == 0)
-      add(urgency::stuck, vm, make_reason(reason::FITS_NOWHERE));
     else
-      add(urgency::later, vm, make_reason(reason::HAS_ITS_TURN));
+      waits_to_move(vm, plans_++ < plans_of_a_drain_max || !what_binds(vm).empty()
+                            ? way_of_drain(in, vm).stays
+                            : reason{});
+  }
+  /// One of pb::Node.drained.
+  void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
+    const bool is_here = seat_of(vm) == node_id{node.id()};
+    if (!task_.back() && is_here) return;  // has() names it
+    const bool has_moved = !task_.back() || is_here || vm.node() == 0;
+    if (has_moved && !is_awaited(node, vm)) return;
+    ++not_done_;
+    if (has_moved)
+      add(vm.phase() == pb::PHASE_FAILED ? urgency::stuck : urgency::under_way, vm, not_up_yet(vm));
+    else if (vm.move_to() != 0)
+      add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
+    else
+      waits_to_move(vm, node.state() == pb::NODE_READY && plans_++ < plans_of_a_drain_max
+                            ? why_not_back(in, vm, node_id{node.id()})
+                            : reason{});
   }
   /// A VM elsewhere, with a copy of its disk here.
   void has_copy_of(const pb::Vm& vm) {
-    add(has_guest(vm) ? urgency::under_way : urgency::stuck, vm,
-        make_reason(reason::COPY_IS_HERE, {has_guest(vm) ? 0U : 1U}));
+    const bool goes = has_guest(vm) && vm.phase() != pb::PHASE_PAUSED;
+    add(goes ? urgency::under_way : urgency::stuck, vm,
+        make_reason(reason::COPY_IS_HERE, {goes ? 0U : 1U}));
   }
   void has(const pb::NamedDisk& disk) {
     add(urgency::under_way,
         make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
   }
 
-  [[nodiscard]] const pb::Task& task() const noexcept { return task_; }
+  [[nodiscard]] bool is_return() const noexcept { return task_.back(); }
+  [[nodiscard]] pb::Task task() const {
+    pb::Task out = task_;
+    out.set_vms(std::max(not_done_, vms_));
+    out.set_vms_done(out.vms() - not_done_);
+    if (out.vms() != 0) out.set_percent(percent_of(out.vms_done(), out.vms()));
+    return out;
+  }
   void name_waits(pb::Task& to) const {
     for (const auto& each : waits_) *to.add_waits() = each.second;
   }
@@ -107,6 +120,12 @@ class drain_survey {
  private:
   enum class urgency : std::uint8_t { stuck, under_way, later };
 
+  void waits_to_move(const pb::Vm& vm, const reason& stays) {
+    if (stays.code() == reason::NOTHING)
+      add(urgency::later, vm, make_reason(reason::HAS_ITS_TURN));
+    else
+      add(urgency::stuck, vm, stays);
+  }
   void add(urgency how, const pb::Vm& vm, const reason& why) {
     const auto& spec = vm.spec();
     add(how, because(make_reason(reason::WAITS_FOR_VM, {}, {spec.tenant(), spec.name()}), why));
@@ -120,6 +139,8 @@ class drain_survey {
 
   pb::Task task_;
   std::multimap<urgency, reason> waits_;
+  std::uint64_t vms_ = 0;       // at its beginning
+  std::uint64_t not_done_ = 0;  // that have not moved, or do not run yet
   int plans_ = 0;
 };
 
@@ -177,8 +198,12 @@ class task_listing final : public pieces {
   }
 
   void see_node(const node_usage& n) {
-    if (n.facts->draining() && !is_empty(n) && is_wanted(drain_of(*n.facts)))
-      drains_.emplace(n.id, drain_survey{n});
+    const bool is_task = n.facts->has_drain() || (n.facts->draining() && !is_empty(n));
+    if (!is_task || !is_wanted(drain_of(*n.facts))) return;
+    auto& drain = drains_.emplace(n.id, drain_survey{n}).first->second;
+    for (const auto id : n.facts->drained())
+      if (const auto* item = all_.vms.find(vm_id{id}))
+        drain.had(all_.inventory, *n.facts, *item->vm);
   }
 
   void see_drain(const drain_survey& drain) {
@@ -257,7 +282,7 @@ class task_listing final : public pieces {
 
   [[nodiscard]] drain_survey* drain_on(node_id node) {
     const auto it = drains_.find(node);
-    return it == drains_.end() ? nullptr : &it->second;
+    return it == drains_.end() || it->second.is_return() ? nullptr : &it->second;
   }
 
   /// Where it is not there.
@@ -335,6 +360,10 @@ std::string task_key(std::uint64_t id) {
   return text.insert(0, digits - text.size(), '0');
 }
 
+std::uint64_t seated_on(const node_usage& node) noexcept {
+  return std::accumulate(node.vms.begin(), node.vms.end(), std::uint64_t{0});
+}
+
 bool is_empty(const node_usage& node) noexcept {
   return node.vms == phase_counts{} && node.allocated.disk_bytes == 0;
 }
@@ -344,6 +373,7 @@ pb::Task drain_of(const pb::Node& node) {
   out.set_key("drain/" + std::to_string(node.id()));
   out.set_kind(pb::Task::DRAIN);
   out.set_node(node.id());
+  out.set_back(node.returning());
   take_beginning(node.drain(), out);
   return out;
 }

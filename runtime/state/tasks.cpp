@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/state/drains.hpp"
 #include "runtime/state/events.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
@@ -40,12 +41,6 @@ pb::Begun begun_now(const at_work& w) {
   out.set_time_ms(w.time_ms);
   out.set_by(name_of_asker(w.tables.who));
   return out;
-}
-
-void note_task(const at_work& w, const pb::Task& task, reason::Code what,
-               const reason& cause = {}) {
-  const auto id = std::to_string(task.id());
-  note(w, {"task", task.tenant(), id, task.node()}, because(words::about(task, what), cause));
 }
 
 /// The row goes. `task` is a copy.
@@ -190,26 +185,6 @@ void cancel_task(const at_work& w, const pb::Command& command, applied_result& o
 
 // ---------------------------------------------------------------- what ends by itself
 
-void end_drains(const at_work& w) {
-  auto& all = w.vms_and_nodes;
-  std::vector<node_id> over;
-  for (const node_id id : all.drains())
-    if (const auto& n = *all.inventory().find(id); is_empty(n) || !n.facts->draining())
-      over.push_back(id);
-  for (const node_id id : over) {
-    pb::Node node = *all.node(id);
-    if (is_empty(*all.inventory().find(id)))
-      note_task(w, drain_of(node), reason::TASK_DONE);
-    else if (node.state() == pb::NODE_LEFT)
-      note_task(w, drain_of(node), reason::TASK_FAILED,
-                make_reason(reason::NODE_REMOVED, {id.value()}));
-    else
-      note_task(w, drain_of(node), reason::TASK_CANCELLED);
-    node.clear_drain();
-    all.put_node(std::move(node));
-  }
-}
-
 /// Those of which `why` gives a reason.
 template <class Why>
 void end_jobs(const at_work& w, const Why& why) {
@@ -230,6 +205,11 @@ reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
   return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
 }
 
+void note_task(const at_work& w, const pb::Task& task, reason::Code what, const reason& cause) {
+  const auto id = std::to_string(task.id());
+  note(w, {"task", task.tenant(), id, task.node()}, because(words::about(task, what), cause));
+}
+
 void begin_move(const at_work& w, pb::Vm& vm) {
   if (w.level() >= tasks_level) *vm.mutable_move() = begun_now(w);
 }
@@ -240,11 +220,9 @@ void join_drain(const pb::Node& from, pb::Vm& vm) {
   vm.mutable_move()->set_by(from.drain().by());
 }
 
-void begin_drain(const at_work& w, pb::Node& node) {
-  if (w.level() < tasks_level || node.has_drain()) return;
+void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms) {
   *node.mutable_drain() = begun_now(w);
-  const auto& seated = w.vms_and_nodes.inventory().find(node_id{node.id()})->vms;
-  for (const auto in_phase : seated) node.mutable_drain()->set_vms(node.drain().vms() + in_phase);
+  node.mutable_drain()->set_vms(vms);
   note_task(w, drain_of(node), reason::TASK_BEGUN);
 }
 
@@ -267,7 +245,7 @@ void finish_task(const at_work& w, std::uint64_t task) {
 
 void follow_tasks(const at_work& w, bool nodes_changed) {
   if (w.level() < tasks_level) return;
-  end_drains(w);
+  follow_drains(w);
   if (!nodes_changed) return;
   end_jobs(w, [&](const pb::Task& row) {
     return why_gone(w.vms_and_nodes, row.node(), row.incarnation());

@@ -29,10 +29,13 @@ inline constexpr std::size_t task_rows_max = 10'000;
 
 /// The entry that is being applied has set `move_to`.
 void begin_move(const at_work& w, pb::Vm& vm);
-/// A move that the leader has asked for, of a VM on that node, belongs to its drain.
+/// A move that the leader has asked for, from that node or back to it, belongs to its drain.
 void join_drain(const pb::Node& from, pb::Vm& vm);
-/// The entry that is being applied has set `draining`.
-void begin_drain(const at_work& w, pb::Node& node);
+/// The entry that is being applied has set `draining` or `returning`, for so many VMs.
+void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms);
+/// Leaves the event that the task has begun, or how it has ended.
+void note_task(const at_work& w, const pb::Task& task, words::reason::Code what,
+               const words::reason& cause = {});
 
 /// Why that life of the node does no work any more; no reason: it does.
 [[nodiscard]] words::reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation);
@@ -43,7 +46,7 @@ void begin_drain(const at_work& w, pb::Node& node);
 /// It is kept: the job is done.
 void finish_task(const at_work& w, std::uint64_t task);
 
-/// After an entry that has changed what nodes are or have: ends the drains that are over, and with
+/// After an entry that has changed nodes or VMs: ends the drains that are over, and with
 /// `nodes_changed` the jobs whose nodes are gone.
 void follow_tasks(const at_work& w, bool nodes_changed);
 /// The state becomes that of another cluster, in which nobody works for them.
@@ -53,6 +56,8 @@ void end_all_jobs(const at_work& w);
 
 /// pb::Task.key of a task with an id.
 [[nodiscard]] std::string task_key(std::uint64_t id);
+/// VMs that are on the node, or wait for it.
+[[nodiscard]] std::uint64_t seated_on(const node_usage& node) noexcept;
 /// No VM, no copy of a disk.
 [[nodiscard]] bool is_empty(const node_usage& node) noexcept;
 /// What they are, without how far they are and what they wait for.

@@ -185,6 +185,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   note(vm, w.now(), reason::CREATED);
   if (w.level() == 0) return true;
   name_files_of(w, create, vm);
+  if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
   if (!spec.image().empty()) begin_as(w, vm, image);
   if (!returns) return true;
   former.take_hardware_addresses(vm);

@@ -8,6 +8,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
@@ -77,8 +78,10 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
          a.health() == b.health() && is_same(a.health_why(), b.health_why()) &&
          a.live() == b.live() && is_same(a.not_live(), b.not_live()) &&
-         a.has_next() == b.has_next() && a.booted() == b.booted() &&
-         a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
+         a.has_next() == b.has_next() &&
+         a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
+         a.booted() == b.booted() && a.disks_reason() == b.disks_reason() &&
+         a.disks_size() == b.disks_size();
 }
 
 /// Its guest writes to all of them: one may have come to the VM, and not yet to the guest.
@@ -177,6 +180,7 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   out.set_pid(one.pid());
   auto why = reported(one, level());
   out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
+  if (level() >= machines_level) note_started_as(out, one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
   note_runs_as(out, one, is_down);
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)

@@ -29,6 +29,7 @@
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
@@ -139,7 +140,8 @@ reason change_between(pb::Vm old, pb::Vm next) {
 /// It stands against a node whoever else is there.
 bool is_of_placement(const objection& o) noexcept {
   return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
-         o.kind == objection_kind::label || o.kind == objection_kind::backend;
+         o.kind == objection_kind::label || o.kind == objection_kind::backend ||
+         o.kind == objection_kind::cpu;
 }
 
 /// False: a process would get a kernel, or a virtual machine a command.
@@ -171,6 +173,7 @@ class vm_setter : at_work {
   [[nodiscard]] reason keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const;
   [[nodiscard]] bool can_start(const pb::Vm& next, pb::Answer& answer) const;
   [[nodiscard]] bool keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const;
+  [[nodiscard]] bool choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const;
   void note_what_waits(const pb::Vm& old, pb::Vm& next) const;
 };
 
@@ -339,6 +342,26 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   return true;
 }
 
+/// With `--cpu` its model is chosen anew, for its next start. False: its node lacks that one.
+bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const {
+  const auto& fields = request.fields();
+  if (std::find(fields.begin(), fields.end(), spec::kCpuFieldNumber) == fields.end() ||
+      next.spec().backend() == pb::BACKEND_PROCESS)
+    return true;
+  if (const auto node = vms_and_nodes.node(node_id{next.node()});
+      node && !has_cpu(*node, next.spec().cpu())) {
+    const auto id = std::to_string(node->id());
+    refuse(answer, errc::unplaceable,
+           "node " + id + " " + words::say(lacks_cpu(*node, next.spec().cpu())),
+           "`node show " + id + "` lists its models");
+    return false;
+  }
+  next.mutable_machine()->clear_cpu();
+  next.mutable_machine()->clear_address_bits();
+  fit_machine(vms_and_nodes.inventory(), next, now());
+  return true;
+}
+
 /// What it runs with until its next start, where that is not what it has been given.
 void vm_setter::note_what_waits(const pb::Vm& old, pb::Vm& next) const {
   const auto starts = started_with(next.spec());
@@ -366,7 +389,9 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   const auto old = vms_and_nodes.vm(tenant, request.name());
   if (!old) return no_such_vm(answer, tenant, request.name());
   pb::Vm next = *old;
-  if (!may_change(request, *old, answer) || !change(request, *old, next, answer)) return;
+  if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
+      !choose_cpu(request, next, answer))
+    return;
   const auto& to = next.spec();
   const demand more{to.tenant(),
                     0,

@@ -15,6 +15,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/images.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/mobility.hpp"
 #include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
@@ -623,6 +624,7 @@ void assign(const at_work& w, pb::Vm& vm, node_id node) {
   vm.clear_outgrown();
   if (w.level() == 0) return;
   settle(vm);
+  fit_machine(w.vms_and_nodes.inventory(), vm, w.now());
   adopt_addresses(w, vm);
   add_copies(w.vms_and_nodes.inventory(), vm, w.time_ms);
   withdraw_removals(w.vms_and_nodes, vm, node);

@@ -49,14 +49,31 @@ std::string kernel_refuses_kvm() {
   return {};
 }
 
-/// A BIOS of one page: its first instruction writes 42 to QEMU's exit port, which ends QEMU with
-/// the code (42 << 1) | 1. It tells whether a virtual processor runs at all, in a few milliseconds.
-constexpr int probe_exit_code = 85;
+/// A BIOS that ends QEMU through its exit port, with the code (value << 1) | 1. It tells in a few
+/// milliseconds whether a virtual processor runs at all, and whether at the speed of the host: in
+/// some virtual machines KVM interprets each instruction, and a trial with Linux would only run
+/// into its time limit. The best of 16 short runs counts, so a busy host does not look slow. A
+/// round of the loop takes a processor 1 or 2 cycles, and such a KVM more than 1,000.
+constexpr int probe_is_fast = 42 << 1 | 1;
+constexpr int probe_is_slow = 43 << 1 | 1;
 std::string probe_firmware() {
+  using namespace std::string_view_literals;
+  constexpr auto code =
+      "\xb3\x10"                  // mov bl, 16
+      "\x0f\x31\x66\x89\xc6"      // again: rdtsc; mov esi, eax
+      "\xb9\xd0\x07\x49\x75\xfd"  // mov cx, 2000; loop: dec cx; jnz loop
+      "\x0f\x31\x66\x29\xf0"      // rdtsc; sub eax, esi
+      "\x66\x3d\xe0\x93\x04\x00"  // cmp eax, 300000
+      "\xb0\x2a\x72\x06"          // mov al, 42; jb end
+      "\xfe\xcb\x75\xe2"          // dec bl; jnz again
+      "\xb0\x2b"                  // mov al, 43
+      "\xe6\xf4"sv;               // end: out 0xf4, al
+  // Far, into plain real mode: old processors cannot run the state after a reset themselves.
+  constexpr auto jump = "\xea\x00\xff\x00\xf0"sv;  // jmp 0xf000:0xff00
   constexpr std::size_t size = 64 * 1024;
-  std::string image(size, '\xf4');                    // hlt
-  const std::string code{"\xb0\x2a\xe6\xf4\xf4", 5};  // mov al,42; out 0xf4,al
-  image.replace(size - 16, code.size(), code);        // the reset vector
+  std::string image(size, '\xf4');  // hlt
+  image.replace(0xff00, code.size(), code);
+  image.replace(size - 16, jump.size(), jump);  // the reset vector
   return image;
 }
 
@@ -74,7 +91,9 @@ std::string qemu_refuses_kvm(const std::string& binary) {
                      "-nodefaults", "-no-user-config", "-display", "none", "-device",
                      "isa-debug-exit,iobase=0xf4,iosize=4", "-bios", firmware},
                     {.limit = std::chrono::seconds{3}});
-    if (r.exit_code != probe_exit_code)
+    if (r.exit_code == probe_is_slow)
+      why = "KVM runs a test machine, but far slower than emulation";
+    else if (r.exit_code != probe_is_fast)
       why = "KVM does not work under QEMU: " +
             (r.output.empty() ? "a test machine does not run: " : std::string{}) + r.reason();
   }
@@ -121,6 +140,14 @@ std::string why_not_kvm(const std::string& binary) {
   return why;
 }
 
+/// What /proc/cpuinfo says of the first processor.
+std::string first_cpuinfo() {
+  std::ifstream in{"/proc/cpuinfo"};
+  std::string first(std::size_t{16} * 1024, '\0');
+  in.read(first.data(), static_cast<std::streamsize>(first.size()));
+  return first;
+}
+
 qemu_info find_qemu() {
   qemu_info info;
   const std::string chosen = path_variable("BLIXARD_QEMU");
@@ -150,10 +177,14 @@ qemu_info find_qemu() {
   if (forced == "kvm" || forced == "tcg") {
     info.accelerator = forced;
     info.why = "BLIXARD_ACCEL=" + forced;
-    return info;
+  } else {
+    info.why = why_not_kvm(info.binary);
+    info.accelerator = info.why.empty() ? "kvm" : "tcg";
   }
-  info.why = why_not_kvm(info.binary);
-  info.accelerator = info.why.empty() ? "kvm" : "tcg";
+  const bool kvm = info.accelerator == "kvm";
+  info.offer = ask_for_offer(info.binary, info.accelerator);
+  info.offer.address_bits = kvm ? host_address_bits() : emulated_address_bits;
+  if (kvm) info.offer.vendor = vendor_in(first_cpuinfo());
   return info;
 }
 
@@ -248,12 +279,7 @@ unsigned address_bits_in(std::string_view cpuinfo) {
 }
 
 unsigned host_address_bits() {
-  static const unsigned bits = [] {
-    std::ifstream in{"/proc/cpuinfo"};
-    std::string first(std::size_t{16} * 1024, '\0');
-    in.read(first.data(), static_cast<std::streamsize>(first.size()));
-    return address_bits_in(first);
-  }();
+  static const unsigned bits = address_bits_in(first_cpuinfo());
   return bits;
 }
 

@@ -9,6 +9,7 @@
 
 #include "messages/errc.hpp"
 #include "runtime/guard/record.hpp"
+#include "runtime/vm/qemu_offer.hpp"
 
 namespace blixard::vm {
 
@@ -56,12 +57,14 @@ struct qemu_info {
   std::string binary;       // absolute path of qemu-system-x86_64
   std::string version;      // "7.2.22"
   std::string accelerator;  // "kvm" where a KVM virtual machine really runs under QEMU, else "tcg"
-  std::string why;          // why there is no QEMU, or why not KVM; for a person
+  qemu_offer offer;
+  std::string why;  // why there is no QEMU, or why not KVM; for a person
 };
 
 /// Looks for QEMU in PATH and tries the accelerator: opens /dev/kvm, makes a virtual machine and
-/// lets QEMU start one (takes up to some seconds, blocking; the result is cached for the process).
-/// Thread-safe. BLIXARD_QEMU names another binary, BLIXARD_ACCEL=tcg|kvm overrides the trial.
+/// lets QEMU start one (a fraction of a second as a rule, blocking; the result is cached for the
+/// process). Thread-safe. BLIXARD_QEMU names another binary, BLIXARD_ACCEL=tcg|kvm overrides the
+/// trial.
 [[nodiscard]] const qemu_info& detect_qemu();
 
 /// A kernel and an initial RAM disk that boot without anything else (made by scripts/guest).

@@ -36,6 +36,17 @@ bool anything_lives_in(const std::string& folder) {
 
 }  // namespace
 
+std::chrono::milliseconds longest_stop(const std::string& data_dir) {
+  std::chrono::milliseconds longest{0};
+  std::error_code failed;
+  for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
+       vm.increment(failed))
+    if (const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
+        state && state->phase != guard_phase::exited)
+      longest = std::max(longest, time_to_stop(vm->path()));
+  return longest;
+}
+
 stopping_vms::stopping_vms(const std::string& data_dir) : folder_(data_dir + "/vms") {
   std::error_code failed;
   for (std::filesystem::directory_iterator vm{folder_, failed}, end; !failed && vm != end;

@@ -14,6 +14,9 @@
 
 namespace blixard::vm {
 
+/// How long the slowest VM that lives under this data directory may take to end in good order.
+[[nodiscard]] std::chrono::milliseconds longest_stop(const std::string& data_dir);
+
 /// VMs that were told to end in good order.
 class stopping_vms {
  public:

@@ -15,6 +15,7 @@
 #include "runtime/vm/host.hpp"
 #include "runtime/vm/image.hpp"
 #include "runtime/vm/qemu.hpp"
+#include "runtime/vm/qemu_offer.hpp"
 #include "runtime/vm/resize.hpp"
 #include "runtime/vm/seed.hpp"
 
@@ -283,7 +284,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
     if (auto found = add_disks(plan, r, vm, context); !found) return found;
   if (auto added = add_seed(r, vm, context); !added) return added;
   if (!is_microvm(r)) r.free_ports = free_ports;
-  leave_room(r, r.accelerator == "kvm" ? host_address_bits() : emulated_address_bits);
+  leave_room(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;

@@ -5,6 +5,7 @@
 
 #include "messages/cluster.pb.h"
 #include "runtime/guard/console.hpp"
+#include "runtime/vm/qemu_offer.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -105,6 +106,7 @@ pb::VmReport_One vm_reports::all() const {
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
   if (!vm_.lives()) return r;
   r.set_pid(vm_.state.pid);
+  if (backend == backend_kind::qemu) *r.mutable_started_as() = machine_in(vm_.plan.argv);
   r.set_started_index(vm_.plan.started_index);
   for (const auto* part : vm_.parts) part->describe(r);
   return r;

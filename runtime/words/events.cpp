@@ -143,6 +143,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::NODE_HAS_LEFT, {"node.left", "has left"}},
     {reason::NODE_RAN_FULL, {"node.disk_full", "its disk is full"}},
     {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk can be written again"}},
+    {reason::NODE_EVACUATES, {"node.evacuate"}},
     {reason::NODE_GOT_VOTE, {"node.voter", "votes"}},
     {reason::NODE_LOST_VOTE, {"node.learner", "does not vote any more"}},
     {reason::CLUSTER_RECOVERED, {"cluster.recover", "recovered"}},
@@ -207,6 +208,8 @@ std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
   if (field == s::kVotersFieldNumber) return "--voters " + amount;
   if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + amount + "s";
   if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + amount + "s";
+  if (field == s::kMovesAtOnceFieldNumber) return "--moves-at-once " + amount;
+  if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + amount + "s";
   return "--verify-every " + amount + "s";
 }
 

@@ -89,6 +89,9 @@ std::string fix_of(const obstacle& o) {
     case reason::LACKS_GUEST:
       return "run `BLIXARD_GUEST_DIR=" + name_of(o.why, 0) + " blixard guest` on " + o.node +
              " or give the VM a --disk-image";
+    case reason::LACKS_CPU:
+      return "ask for --cpu " + (name_of(o.why, 1).empty() ? "auto" : name_of(o.why, 1)) +
+             " instead, which " + o.node + " has";
     case reason::LACKS_LABEL:
       return label_fix(o);
     case reason::LACKS_VCPUS:

@@ -8,6 +8,7 @@
 #include "runtime/words/health.hpp"
 #include "runtime/words/keeping.hpp"
 #include "runtime/words/memory.hpp"
+#include "runtime/words/mobility.hpp"
 #include "runtime/words/moves.hpp"
 #include "runtime/words/policies.hpp"
 #include "runtime/words/tasks.hpp"
@@ -469,6 +470,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_policy(why, cause);
   if (out.empty()) out = of_task(v, why, cause);
   if (out.empty()) out = of_move(v, why, cause);
+  if (out.empty()) out = of_mobility(v, why);
   if (out.empty()) out = of_health(why, cause);
   if (out.empty() && why.code() != reason::SAID) out = unknown_text(v, why, cause);
   if (why.has_then()) out += " (" + v.say(why.then()) + ")";

@@ -16,7 +16,7 @@ std::string title_of(const voice& v, const pb::Task& task) {
   const auto subject = with_tenant(task.tenant(), task.vm().empty() ? task.name() : task.vm());
   switch (task.kind()) {
     case pb::Task::DRAIN:
-      return "drain " + v.node(task.node());
+      return (task.back() ? "bring VMs back to " : "drain ") + v.node(task.node());
     case pb::Task::MOVE:
       return "move " + subject + " to " + v.node(task.to());
     case pb::Task::COPY:
@@ -45,6 +45,7 @@ std::string title_in(const voice& v, const reason& why) {
   const auto kind = number_of(why, 1);
   if (kind <= pb::Task::Kind_MAX) task.set_kind(static_cast<pb::Task::Kind>(kind));
   task.set_node(number_of(why, 2));
+  task.set_back(number_of(why, 3) != 0);
   task.set_tenant(name_of(why, 0));
   task.set_name(name_of(why, 1));
   task.set_vm(name_of(why, 2));
@@ -53,6 +54,7 @@ std::string title_in(const voice& v, const reason& why) {
 
 const char* bound_text(std::uint64_t how) {
   if (how == 0) return "is pinned to the node";
+  if (how == 3) return "is suspended on the node";
   return how == 1 ? "has a disk that cannot be copied to another node"
                   : "is stopped, and only this node has its disk";
 }
@@ -60,8 +62,10 @@ const char* bound_text(std::uint64_t how) {
 }  // namespace
 
 reason about(const pb::Task& task, reason::Code what) {
-  return make_reason(what, {task.id(), static_cast<std::uint64_t>(task.kind()), task.node()},
-                     {task.tenant(), task.name(), task.vm()});
+  auto out = make_reason(what, {task.id(), static_cast<std::uint64_t>(task.kind()), task.node()},
+                         {task.tenant(), task.name(), task.vm()});
+  if (task.back()) out.add_n(1);
+  return out;
 }
 
 void put_words(pb::Task& task, const namer& names) {

@@ -6,6 +6,7 @@
 #include "messages/proto.hpp"
 #include "runtime/consensus/copy_requests.hpp"
 #include "runtime/consensus/place_requests.hpp"
+#include "runtime/state/drains.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::consensus {
@@ -158,7 +159,7 @@ TEST_F(drain, vms_that_no_other_node_has_room_for_hold_up_nobody) {
   large.set_disk(100);
   large.set_incarnation(2);
   ASSERT_EQ(code_of(f.register_node(large)), errc::ok);
-  for (std::size_t i = 0; i < 2 * copy_requests::leave_at_once; ++i) {
+  for (std::size_t i = 0; i < 2 * state::usual_moves_at_once; ++i) {
     auto spec = fixture::spec_of("wide" + std::to_string(i));
     spec.set_priority(1000);
     spec.set_vcpus(fixture::node_of(2).capacity().vcpus() + 1);

@@ -1,6 +1,6 @@
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cpp)
 blixard_test(state_test
-  SOURCES ${sources} ALONE events_test.cpp forecast_test.cpp hosts_test.cpp ranking_test.cpp rights_test.cpp
+  SOURCES ${sources} ALONE events_test.cpp forecast_test.cpp hosts_test.cpp mobility_test.cpp ranking_test.cpp rights_test.cpp
   LINK blixard_state blixard_consensus)
 # Once more as in a cluster that a member of f3ebe34 takes part in.
 add_test(NAME state_test_level_1 COMMAND state_test)

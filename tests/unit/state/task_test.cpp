@@ -228,7 +228,7 @@ TEST_F(tasks, there_are_no_more_jobs_than_their_limit) {
 
 // ---------------------------------------------------------------- drains, moves, copies
 
-TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_has_left) {
+TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_runs_elsewhere) {
   for (const auto* name : {"a", "b"}) runs(name);
   const auto id = drain(1, "bob");
   EXPECT_NE(drain(1, "alice"), id);
@@ -240,6 +240,7 @@ TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_has_left) {
   EXPECT_THAT(shown(id).waiting(),
               ElementsAre("a moves to node " + std::to_string(move.to()), "b waits for its turn"));
   has_left("a");
+  f.observe("a", pb::PHASE_RUNNING);
   come(1, 100);
   const auto half = shown(id);
   EXPECT_EQ(half.by(), "bob");
@@ -247,6 +248,7 @@ TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_has_left) {
   EXPECT_EQ(half.percent(), 50U);
   send_away("b");
   has_left("b");
+  f.observe("b", pb::PHASE_RUNNING);
   EXPECT_THAT(listed(), IsEmpty());
   EXPECT_TRUE(f.node(1).draining()) << "it gets no new VMs";
   EXPECT_THAT(told(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
@@ -283,6 +285,8 @@ TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
   ASSERT_EQ(f.create("web", node).vm().node(), node);
   const auto id = drain(node);
   f.node_down(node, node * 100);
+  f.place(f.vm("web").id(), f.vm("web").generation(), node % 3 + 1);
+  f.observe("web", pb::PHASE_RUNNING);
   EXPECT_THAT(shown(id).waiting(), ElementsAre("node " + std::to_string(node) + " is down",
                                                "db cannot start: its disk is on the node"));
   EXPECT_EQ(shown(id).vms_done(), 1U);

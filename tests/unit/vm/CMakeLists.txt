@@ -3,7 +3,7 @@ target_link_libraries(vm_test_helper PRIVATE blixard_vm)
 
 blixard_test(vm_test
   SOURCES disks_test.cpp firmware_test.cpp guest_figures_test.cpp host_test.cpp image_test.cpp last_run_test.cpp
-    launch_test.cpp lifecycle_test.cpp parts_test.cpp qemu_test.cpp
+    launch_test.cpp lifecycle_test.cpp parts_test.cpp qemu_offer_test.cpp qemu_test.cpp
     seed_test.cpp snapshot_test.cpp vm_clock_test.cpp
   LINK blixard_vm)
 

@@ -130,6 +130,7 @@ int fake_qemu_main(int argc, char** argv) {
     std::puts("QEMU emulator version 7.2.0 (fake)");
     return 0;
   }
+  if (std::strcmp(argv[1], "-M") == 0) return 1;  // it offers no models
   std::string name;
   std::string uuid;
   for (int i = 1; i + 1 < argc; ++i) {

@@ -374,6 +374,11 @@ TEST(words, there_are_some_for_every_code) {
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
+  for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
+    if (!reason::Code_IsValid(code)) continue;  // the texts: mobility_test.cpp, drain_test.cpp
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);
+  }
   const auto* codes = reason::Code_descriptor();
   for (int i = 0; i < codes->value_count(); ++i)
     EXPECT_TRUE(known.contains(codes->value(i)->number()))

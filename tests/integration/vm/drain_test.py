@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""Hosts are emptied, get their VMs back, and are removed."""
+import os
+import pathlib
+import shutil
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import recording_disk  # noqa: E402
+from harness import Case, eventually, main, run  # noqa: E402
+
+PATIENCE = 180
+
+
+class Drain(Case):
+    def says(self, cluster, *words, code=0):
+        """What a person reads beside the answer."""
+        ended, _, err = run(*words, "--connect", cluster[1].address, timeout=PATIENCE)
+        self.assertEqual(ended, code, err)
+        return err
+
+    def nodes_of(self, cluster):
+        return {vm["name"]: vm["node"] for vm in cluster.ok("vm", "list")["vms"] if vm["phase"] == "running"}
+
+    def create_on_first(self, cluster, name, *flags):
+        cluster.ok("vm", "create", name, "--node", "1", "--memory", "32M", *flags)
+        cluster.ok("wait", "vm", name, "--for=running", "--timeout", str(PATIENCE))
+        cluster.ok("vm", "set", name, "--node", "any")
+
+    def test_a_host_is_drained_gets_its_vms_back_and_is_drained_before_it_is_removed(self):
+        cluster = self.cluster(3)
+        cluster.wait_voters()
+        for name in ("a", "b"):
+            self.create_on_first(cluster, name, "--command", "sleep 1000")
+        plan = cluster.ok("cluster", "plan", "--drain", "1")["vms"]
+        self.assertIn("will be restarted elsewhere: a, b (it is a process", self.says(cluster, "node", "drain", "1"))
+        self.assertEqual(self.nodes_of(cluster), {vm["name"]: vm["to"] for vm in plan})
+
+        away = self.nodes_of(cluster)["b"]
+        cluster.ok("vm", "set", "b", "--node", str(away))
+        self.assertIn("not back on node 1: b", self.says(cluster, "node", "undrain", "1", "--back", code=6))
+        self.assertEqual(self.nodes_of(cluster), {"a": 1, "b": away})
+
+        self.assertIn("node 1 still runs a", self.says(cluster, "cluster", "remove", "1", "--yes"))
+        self.assertIn(cluster[1].ok("vm", "show", "a")["node"], (2, 3))
+        self.assertNotIn("vm.lost_node", [e["kind"] for e in cluster[1].ok("event", "list")["events"]])
+
+    @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed")
+    def test_a_guest_goes_on_through_a_drain_its_return_and_the_shutdown_of_its_host(self):
+        systemctl = self.folder / "systemctl"
+        systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
+        systemctl.chmod(0o755)
+        cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
+                               env={"PATH": f"{self.folder}:{os.environ['PATH']}"})
+        cluster.wait_voters()
+        disk = self.folder / "disk.raw"
+        disk.write_bytes(recording_disk.image())
+        cluster.ok("image", "add", "records", str(disk))
+        self.create_on_first(cluster, "db", "--image", "records", "--stop-timeout", "1")
+        has = cluster.ok("node", "show", "1")["qemu"]
+        self.assertEqual(cluster.ok("vm", "show", "db")["cpu"],
+                         {"wanted": "auto", "model": has["cpus"][0], "machine": has["machines"][0]})
+
+        def kinds():
+            return [e["kind"] for e in cluster[1].ok("event", "list", "--vm", "db")["events"]]
+
+        self.assertNotIn("restarted", self.says(cluster, "node", "drain", "1"))
+        self.assertNotEqual(self.nodes_of(cluster)["db"], 1)
+        self.says(cluster, "node", "undrain", "1", "--back")
+        self.assertEqual(self.nodes_of(cluster), {"db": 1})
+        cluster[0].process.terminate()
+        self.assertEqual(cluster[0].process.wait(PATIENCE), 0)
+        eventually("it runs elsewhere", lambda: cluster[1].ok("vm", "show", "db")["node"] in (2, 3))
+        self.assertEqual((kinds().count("vm.moved"), kinds().count("vm.running")), (3, 1), kinds())
+
+
+if __name__ == "__main__":
+    main()
