@@ -271,7 +271,8 @@ void driver::send_own(const slice& command) {
 }
 
 void driver::ask_for_longer_lease() {
-  const auto command = state_->registration().longer_lease(planned_lease_s, moment());
+  const auto command =
+      state_->registration().longer_lease(planned_lease_s, moment(), common_.tasks != 0);
   if (!command.empty()) lease_.hold_longer();
   send_own(command);
   flush();

@@ -1,5 +1,6 @@
 // Seeds with tasks: nodes do jobs and tell the cluster of them by the product's own_tasks, as
-// runtime/images/jobs.cpp has it. Somebody at each node cancels what he sees, and drains nodes.
+// runtime/images/jobs.cpp has it. Somebody at each node cancels what he sees, drains nodes,
+// and brings their VMs back.
 //
 // A node hears the answer to a command when it applies that, or not at all.
 #include <algorithm>
@@ -104,9 +105,10 @@ struct driver::task_work {
   /// What somebody does who sees that state.
   std::optional<pb::Command> meddle(const state::machine& m, node_id self) {
     pb::Command c;
-    if (chance.one_in(20)) {
+    if (chance.one_in(12)) {
       c.mutable_node_drain()->set_node(self.value());
-      c.mutable_node_drain()->set_drain(!m.node(self)->draining());
+      c.mutable_node_drain()->set_drain(!m.node(self)->draining() && !chance.one_in(4));
+      c.mutable_node_drain()->set_back(!chance.one_in(3));
       return c;
     }
     const auto seen = tasks_in(m, self);

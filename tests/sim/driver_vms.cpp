@@ -4,6 +4,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/removals.hpp"
+#include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
@@ -36,6 +37,19 @@ void check_health_of(const pb::Vm& vm) {
                                 " in " + pb::Phase_Name(vm.phase()));
 }
 
+/// In seeds with drains a VM without a disk says that it runs, and ends when it is to leave.
+void report_without_disk(const pb::Vm& vm, site& where, pb::VmReport& to) {
+  if (is_leaving(vm))
+    where.end_vm(vm.id());
+  else if (!where.running.contains(vm.id()) || vm.phase() == pb::PHASE_RUNNING)
+    return;
+  if (where.runs(vm.id()) == is_leaving(vm)) return;  // an orphan of it lives on
+  auto& one = *to.add_vms();
+  one.set_vm(vm.id());
+  one.set_generation(vm.generation());
+  one.set_phase(is_leaving(vm) ? pb::PHASE_STOPPED : pb::PHASE_RUNNING);
+}
+
 }  // namespace
 
 /// At the leader, wherever that is; it may get lost.
@@ -44,7 +58,7 @@ void driver::tell(const pb::Command& c) { send_own(slice::copy_of(c.SerializeAsS
 /// Whether the VM can start: a disk that was used has to be here, and is never made anew.
 bool driver::open_disk(std::uint64_t id) {
   const auto vm = machine().vm(vm_id{id});
-  if (vm->disks().empty()) return true;
+  if (vm->disks().empty()) return common_.tasks == 0 || !is_leaving(*vm);
   if (vm->desired() != pb::DESIRED_RUNNING) return false;
   const auto& disk = vm->disks(0);
   if (!disk.format().empty() && !where_.files.contains(disk.id())) {
@@ -69,7 +83,10 @@ void driver::look_after_vms() {
   all.set_node(where_.id.value());
   const bool has_lease = now_ns() < where_.lease_end;
   for (const auto& vm : machine().vms_on(where_.id)) {
-    if (vm->disks().empty()) continue;
+    if (vm->disks().empty()) {
+      if (common_.tasks != 0) report_without_disk(*vm, where_, all);
+      continue;
+    }
     const auto& disk = vm->disks(0);
     const bool runs = where_.running.contains(vm->id()) || where_.frozen.contains(vm->id());
     // The guest's writes count from when the cluster knows that there are any.

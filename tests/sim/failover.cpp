@@ -42,7 +42,8 @@ struct world::failover {
     bool all = state().inventory()->level == limits::level && !state().former_nodes_may_run();
     state().inventory()->nodes.for_each([&](const state::node_usage& n) {
       if (!state::is_healthy(*n.facts)) return;
-      all = all && w.is_up(n.id) && !n.facts->removed() && !n.facts->draining();
+      all = all && w.is_up(n.id) && !n.facts->removed() && !n.facts->draining() &&
+            !n.facts->returning();
     });
     return all;
   }

@@ -9,13 +9,10 @@
 namespace blixard::sim {
 namespace {
 
-void check_drains(const state::machine& after) {
-  after.inventory()->nodes.for_each([&](const state::node_usage& n) {
-    const bool has_vms = !after.vms_on(n.id).empty();
-    const bool has_something = has_vms || n.allocated.disk_bytes != 0;
-    if (n.facts->has_drain() && (!n.facts->draining() || !has_something))
-      throw failure("drains end", "the drain of node " + to_string(n.id) + " is over, and a task");
-  });
+bool should_run_and_does_not(const state::machine& m, vm_id id) {
+  const auto vm = m.vm(id);
+  return vm && vm->desired() == pb::DESIRED_RUNNING && vm->phase() != pb::PHASE_RUNNING &&
+         vm->disks().empty();
 }
 
 }  // namespace
@@ -58,6 +55,39 @@ void task_model::take(const pb::Command& c, log_index index, const pb::Answer& a
                                          to_string(index) + ", behind the end of its task");
     running_.erase(it);
   }
+}
+
+void task_model::check_drains(const state::machine& after) {
+  after.inventory()->nodes.for_each([&](const state::node_usage& n) {
+    const auto& node = *n.facts;
+    const auto wrong = [&](const char* what) {
+      return failure("drains end", "the drain of node " + to_string(n.id) + what);
+    };
+    if (node.evacuating() && node.state() != pb::NODE_CORDONED && node.lease_seconds() == 0)
+      throw wrong(" has outlived the shutdown of its host");
+    if (node.has_drain() && node.draining() == node.returning())
+      throw wrong(" is over, and a task");
+    if (node.returning() && node.drained().empty()) throw wrong(" brings nothing back");
+    const auto here = after.vms_on(n.id);
+    const bool is_empty = here.empty() && n.allocated.disk_bytes == 0;
+    auto& had = drained_[n.id];
+    const bool is_awaited =
+        std::ranges::any_of(had, [&](vm_id id) { return should_run_and_does_not(after, id); });
+    if (!node.draining()) {
+      had.clear();
+    } else if (!node.has_drain()) {
+      if (!had.empty() && (!is_empty || is_awaited))
+        throw wrong(" is done, and a VM of it does not run elsewhere");
+      had.clear();
+    } else if (node.drain().index() == last_.value()) {
+      for (const auto& vm : here) had.insert(vm_id{vm->id()});
+    } else if (is_empty && std::ranges::all_of(node.drained(), [&](std::uint64_t id) {
+                 const auto vm = after.vm(vm_id{id});
+                 return !vm || (vm->phase() == pb::PHASE_RUNNING && !vm->spec().has_health());
+               })) {
+      throw wrong(" is over, and a task");
+    }
+  });
 }
 
 void task_model::compare(const state::machine& after) const {

@@ -6,11 +6,12 @@
 //   tasks as the log says the state lists the jobs that have begun and not ended, and no others:
 //   none
 //                         of a node that is down, or has been started again
-//   drains end            when nothing is left on their node, and not before
+//   drains end            when nothing is left on their node and its VMs run, and not before
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 
 #include "messages/cluster.pb.h"
@@ -36,10 +37,12 @@ class task_model {
 
   void take(const pb::Command& c, log_index index, const pb::Answer& answer);
   void compare(const state::machine& after) const;
+  void check_drains(const state::machine& after);
 
   log_index last_;
-  std::map<std::string, std::uint64_t> ids_;  // of all jobs that ever began, by their names
-  std::map<std::uint64_t, job> running_;      // by id
+  std::map<node_id, std::set<vm_id>> drained_;  // that it had when its drain began
+  std::map<std::string, std::uint64_t> ids_;    // of all jobs that ever began, by their names
+  std::map<std::uint64_t, job> running_;        // by id
 };
 
 }  // namespace blixard::sim
