@@ -24,6 +24,7 @@ export const edit = vm => openForm('vm set', {
     ...vm.placement.anti_affinity ? ['max_per_node', 'no_anti_affinity'] : []],
   current: {
     vcpus: vm.vcpus,
+    cpu: vm.cpu?.wanted ?? '',
     memory: sizeFlag(vm.memory_bytes),
     disk: vm.disk_bytes ? sizeFlag(vm.disk_bytes) : '',
     node: hostName(vm.placement.node) || 'any',

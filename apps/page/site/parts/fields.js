@@ -7,7 +7,9 @@ import { h } from '../lib/view.js';
 
 const SUGGESTIONS_MAX = 200;
 const LONG = ['command', 'append', 'url', 'value'];
-const SPELLING = { vcpus: 'vCPUs', vm: 'VM', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT' };
+const SPELLING = {
+  vcpus: 'vCPUs', cpu: 'CPU', vm: 'VM', ip: 'IP', ssh: 'SSH', id: 'ID', url: 'URL', dns: 'DNS', nat: 'NAT',
+};
 
 const labelOf = ({ name }) => name.split('_').map((word, i) => SPELLING[word] ?? (i ? word : capital(word))).join(' ');
 

@@ -1,5 +1,5 @@
 // Is there room, who leads, and may I drain this host?
-import { drain, invite, tell } from '../actions/hosts.js';
+import { bringBack, drain, invite, tell } from '../actions/hosts.js';
 import { asked } from '../data/asked.js';
 import { hosts, tasks, vms } from '../data/cluster.js';
 import { live } from '../data/live.js';
@@ -58,6 +58,7 @@ function hostCard(host, vmCount, used) {
       ['If it failed', ifItFailed && forecastText(ifItFailed)],
       ['Labels', labelTexts(host.labels).map(text => h('span.label', text))],
       ['Network', host.backends.includes('qemu') && host.network_reason && prose(host.network_reason)],
+      ['QEMU', host.qemu && [host.qemu.version, host.qemu.cpus[0]].filter(Boolean).join(', ')],
       ['Address', h('code', host.address)],
       ['Version', host.version],
     ]),
@@ -65,5 +66,5 @@ function hostCard(host, vmCount, used) {
       changeButton('Drain', () => drain(host), 'small'),
       host.cordoned ? changeButton('Uncordon', () => tell('uncordon', host), 'small')
         : changeButton('Cordon', () => tell('cordon', host), 'small'),
-    ]));
+    ], host.drained_vms > 0 && changeButton('Bring VMs back', () => bringBack(host), 'small')));
 }

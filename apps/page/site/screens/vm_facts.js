@@ -46,6 +46,7 @@ function settings(vm) {
   const runsAs = vm.runs_as && sizeText(vm.runs_as);
   return card('Settings', null, pairs([
     ['Size', each([sizeText(vm), runsAs && runsAs !== sizeText(vm) && h('small', `${runsAs} until its next start`)])],
+    ['CPU', vm.cpu && each([vm.cpu.model || vm.cpu.wanted, vm.cpu.model === 'host' && h('small', 'cannot move live')])],
     ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
     ['Program', vm.command.length > 0 && h('code', vm.command.map(quoted).join(' '))],
     ['Labels', labelLinks(vm.labels)],
