@@ -194,6 +194,10 @@ class driver final : private consensus::surroundings,
   void own_vms();
   [[nodiscard]] bool is_disk_there(const pb::Vm& vm) const;
 
+  // driver_policies.cpp
+  struct run_work;
+  void work_on_policies();
+
   // driver_tasks.cpp
   struct task_work;
   void work_on_tasks();
@@ -211,6 +215,7 @@ class driver final : private consensus::surroundings,
   raft::decoded_message sent_;                 // scratch
   routing::peer_keys keys_{600 * ms};          // two election timeouts
   std::shared_ptr<task_work> tasks_;           // null: in this seed there are none
+  std::shared_ptr<run_work> run_;              // null: it has had none
   bool gone_ = false;
   std::uint64_t ticks_ = 0;
 

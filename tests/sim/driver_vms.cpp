@@ -173,9 +173,13 @@ void driver::own_vms() {
       auto& spec = *c.mutable_vm_create()->mutable_spec();
       spec.set_name(name);
       spec.set_disk_bytes(1ULL << 20);
-      spec.set_backend(pb::BACKEND_PROCESS);
-      spec.mutable_process()->add_argv("/bin/true");
-      if (i == 0 && machine().inventory()->level >= state::health_level) {
+      if (common_.policy_checks) {  // which take no process
+        spec.set_copies(1);
+      } else {
+        spec.set_backend(pb::BACKEND_PROCESS);
+        spec.mutable_process()->add_argv("/bin/true");
+      }
+      if (i == 0 && !common_.policy_checks && machine().inventory()->level >= state::health_level) {
         spec.mutable_health()->set_kind(pb::HealthCheck::TCP);
         spec.mutable_health()->set_port(1);
       }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/cluster.pb.h"
+#include "tests/sim/policy_model.hpp"
 #include "tests/sim/task_model.hpp"
 #include "tests/sim/world.hpp"
 
@@ -59,6 +60,13 @@ void world::end() {
     if (now_ > until && has_silent_node()) break;
     if (now_ > until + 30 * patience)  // and it may have to wait for that lease to register
       throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
+  }
+  const auto& backups = settings_.policy_checks;
+  for (const auto until = now_ + 10 * patience;
+       backups && all_catch_up && !backups->has_good_one_since(healed); step()) {
+    if (now_ > until && has_silent_node()) break;
+    if (now_ > until + 30 * patience)
+      throw failure("backups go on", "no night brings a good backup" + told_by_nodes());
   }
   expect_foreseen_failure();
 }

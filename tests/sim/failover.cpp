@@ -147,7 +147,8 @@ struct world::failover {
 };
 
 void world::expect_foreseen_failure() {
-  if (options_.seed % 8 != 1 || settings_.rights) return;  // their model knows no such VMs
+  if (options_.seed % 8 != 1 || settings_.rights || settings_.policy_checks)
+    return;  // their models know no such VMs
   settings_.as_foreseen = true;
   failover test{*this};
   const auto is_whole = [&test] { return test.is_whole(); };

@@ -167,6 +167,7 @@ void world::strike(fault f) {
     case fault::witnesses:
     case fault::returned_to:
     case fault::rights:
+    case fault::policies:
     case fault::tasks:
       return;  // where messages, disks, clocks, elections and changes are
   }

@@ -61,7 +61,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"failover", 0},
                                                {"returned_to", 0},
                                                {"rights", 0},
-                                               {"tasks", 0}}};
+                                               {"tasks", 0},
+                                               {"policies", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -175,6 +176,11 @@ constexpr std::array<std::string_view, rights_bug_count> rights_bugs{
     "id_given_again",
 };
 
+constexpr std::array<std::string_view, policy_bug_count> policy_bugs{
+    "none",           "two_runs_of_a_vm", "old_attempt_counts",   "run_outlives_its_node",
+    "date_due_twice", "lost_run_is_done", "cover_outlives_label",
+};
+
 }  // namespace
 
 std::string_view to_string(fault f) noexcept { return dials[static_cast<std::size_t>(f)].name; }
@@ -185,6 +191,7 @@ std::vector<std::string_view> plantable() {
   all.insert(all.end(), bugs.begin() + 1, bugs.end());
   all.insert(all.end(), founding_bugs.begin() + 1, founding_bugs.end());
   all.insert(all.end(), rights_bugs.begin() + 1, rights_bugs.end());
+  all.insert(all.end(), policy_bugs.begin() + 1, policy_bugs.end());
   return all;
 }
 
@@ -193,6 +200,7 @@ bool plant_by_name(options& o, std::string_view name) {
   const auto core = std::ranges::find(bugs, name);
   const auto founding = std::ranges::find(founding_bugs, name);
   const auto rights = std::ranges::find(rights_bugs, name);
+  const auto policies = std::ranges::find(policy_bugs, name);
   if (driver != mutants.end())
     o.driver_bug = static_cast<mutant>(driver - mutants.begin());
   else if (core != bugs.end() && bugs_can_be_planted)
@@ -201,6 +209,8 @@ bool plant_by_name(options& o, std::string_view name) {
     o.founding = static_cast<founding_bug>(founding - founding_bugs.begin());
   else if (rights != rights_bugs.end() && bugs_can_be_planted)
     o.rights = static_cast<rights_bug>(rights - rights_bugs.begin());
+  else if (policies != policy_bugs.end() && bugs_can_be_planted)
+    o.policies = static_cast<policy_bug>(policies - policy_bugs.begin());
   else
     return false;
   return true;
@@ -211,6 +221,7 @@ std::string_view planted_in(const options& o) noexcept {
   if (o.core_bug != bug::none) return bugs[static_cast<std::size_t>(o.core_bug)];
   if (o.founding != founding_bug::none) return founding_bugs[static_cast<std::size_t>(o.founding)];
   if (o.rights != rights_bug::none) return rights_bugs[static_cast<std::size_t>(o.rights)];
+  if (o.policies != policy_bug::none) return policy_bugs[static_cast<std::size_t>(o.policies)];
   return {};
 }
 
@@ -243,6 +254,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 9) {
     const auto at = static_cast<std::size_t>(fault::update);
     out[at] = o.fixed[at].value_or(80'000);
+  }
+  if (o.seed % 16 == 4) {
+    const auto at = static_cast<std::size_t>(fault::policies);
+    out[at] = o.fixed[at].value_or(250'000);
   }
   if (o.seed % 16 == 5) {
     const auto at = static_cast<std::size_t>(fault::tasks);

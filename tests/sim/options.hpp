@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "runtime/base/planted_founding.hpp"
+#include "runtime/base/planted_policies.hpp"
 #include "runtime/base/planted_rights.hpp"
 #include "tests/sim/dice.hpp"
 
@@ -71,8 +72,9 @@ enum class fault : std::uint8_t {
                 // each)
   rights,       // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
   tasks,        // a node begins a job; somebody cancels a task, or drains a node (chance per 50 ms)
+  policies,     // VMs are backed up each night, and a run fails (chance per run)
 };
-inline constexpr std::size_t fault_count = 50;
+inline constexpr std::size_t fault_count = 51;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to
@@ -101,6 +103,7 @@ struct options {
   bug core_bug = bug::none;
   founding_bug founding = founding_bug::none;
   rights_bug rights = rights_bug::none;
+  policy_bug policies = policy_bug::none;
   std::array<std::optional<ppm>, fault_count> fixed{};  // dials that the caller sets
 };
 

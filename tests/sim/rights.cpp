@@ -8,6 +8,7 @@
 #include "runtime/state/level.hpp"
 #include "tests/sim/events_model.hpp"
 #include "tests/sim/officials.hpp"
+#include "tests/sim/policy_model.hpp"
 #include "tests/sim/rights_model.hpp"
 #include "tests/sim/task_model.hpp"
 #include "tests/sim/world.hpp"
@@ -47,6 +48,8 @@ void world::official_answered(const client_reply& r) const {
 void world::applied(const site& where, const entry& e, const pb::Answer& answer,
                     const state::machine& after) {
   if (tasks_ && where.generation == 0) tasks_->applied(e, answer, after);
+  if (settings_.policy_checks && where.generation == 0)
+    settings_.policy_checks->applied(e, answer, after);
   if (!rights_ || where.generation != 0) return;
   rights_->model.applied(e, answer, after);
   rights_->events.applied(e, answer, after);

@@ -202,7 +202,9 @@ struct settings {
   bool rights = false;           // rights.cpp
   /// failover.cpp: no owner creates or deletes VMs, and the product's planner places them.
   bool as_foreseen = false;
-  ppm tasks = 0;  // driver_tasks.cpp
+  ppm tasks = 0;                                      // driver_tasks.cpp
+  ppm policies = 0;                                   // driver_policies.cpp
+  std::shared_ptr<class policy_model> policy_checks;  // null: this seed has no policies
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

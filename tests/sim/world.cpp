@@ -6,6 +6,7 @@
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/net/handshake.hpp"
+#include "tests/sim/policy_model.hpp"
 #include "tests/sim/task_model.hpp"
 
 namespace blixard::sim {
@@ -65,6 +66,10 @@ void world::settle_parameters() {
   addresses_change_ = dial(fault::moved) != 0 || dial(fault::all_moved) != 0;
   settings_.rights = dial(fault::rights) != 0;
   settings_.tasks = dial(fault::tasks);
+  settings_.policies = dial(fault::policies);
+  // The models of rights and of tasks know nothing of policies.
+  if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.rights)
+    settings_.policy_checks = std::make_shared<policy_model>();
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;
@@ -463,6 +468,7 @@ outcome simulate(const options& o) {
   plant(o.core_bug);
   plant(o.founding);
   plant(o.rights);
+  plant(o.policies);
   set_check_handler([](const std::string& what) { throw failure("CHECK", what); });
   try {
     return std::make_unique<world>(o)->run();
