@@ -1,0 +1,97 @@
+// What a night of backups costs the leader and the state, without the backups themselves.
+//
+// Arguments: nodes, VMs. Each run ends at once.
+#include <benchmark/benchmark.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+
+#include "messages/cluster.pb.h"
+#include "messages/proto.hpp"
+#include "runtime/consensus/policy_requests.hpp"
+#include "runtime/state/policy_view.hpp"
+
+namespace blixard::state {
+namespace {
+
+using clock = std::chrono::steady_clock;
+
+void carry_out(machine& sm, const slice& command) {
+  sm.apply({term{1}, sm.applied_index().next(), entry_kind::normal, command});
+}
+
+machine with_policy(std::uint64_t nodes, std::uint64_t vms) {
+  machine sm;
+  pb::Command c;
+  auto& node = *c.mutable_node_register()->mutable_node();
+  node.set_incarnation(1);
+  node.set_level(limits::level);
+  node.mutable_capacity()->set_vcpus(256);
+  node.mutable_capacity()->set_memory_bytes(256 * limits::GiB);
+  node.mutable_capacity()->set_disk_bytes(256 * limits::GiB);
+  node.add_backends(pb::BACKEND_QEMU);
+  for (std::uint64_t id = 1; id <= nodes; ++id) {
+    node.set_id(id);
+    carry_out(sm, to_slice(c));
+  }
+  c.mutable_cluster_level()->set_level(limits::level);
+  carry_out(sm, to_slice(c));
+  auto& create = *c.mutable_vm_create();
+  create.mutable_spec()->set_disk_bytes(limits::MiB);
+  for (std::uint64_t i = 0; i < vms; ++i) {
+    create.mutable_spec()->set_name("vm" + std::to_string(i));
+    create.mutable_decision()->set_node(1 + i % nodes);
+    carry_out(sm, to_slice(c));
+  }
+  c.mutable_policy_create()->set_secrets("s");
+  auto& policy = *c.mutable_policy_create()->mutable_policy();
+  policy.set_name("nightly");
+  policy.set_zone("UTC");
+  policy.set_url("/t");
+  policy.mutable_keep()->set_days(7);
+  carry_out(sm, to_slice(c));
+  return sm;
+}
+
+/// Returns how many there were.
+std::uint64_t end_runs(machine& sm, std::uint64_t nodes) {
+  std::uint64_t ended = 0;
+  pb::Command c;
+  for (std::uint64_t id = 1; id <= nodes; ++id)
+    if (const auto* run = sm.policies().run_on(node_id{id})) {
+      c.mutable_run_end()->set_id(run->id());
+      c.mutable_run_end()->set_node(id);
+      carry_out(sm, to_slice(c));
+      ++ended;
+    }
+  return ended;
+}
+
+void a_night(benchmark::State& state) {
+  const auto nodes = static_cast<std::uint64_t>(state.range(0));
+  const auto vms = static_cast<std::uint64_t>(state.range(1));
+  auto sm = with_policy(nodes, vms);
+  consensus::policy_requests leader;
+  std::int64_t unix_ms = 1;
+  std::uint64_t now_ns = 0;
+  clock::duration longest{};
+  const auto look = [&] {
+    const auto began = clock::now();
+    for (const auto& c : leader.due(sm, unix_ms, now_ns += 1'000'000'000)) carry_out(sm, c);
+    longest = std::max(longest, clock::now() - began);
+  };
+  look();
+  for (auto _ : state) {
+    unix_ms += 86'400'000;
+    for (std::uint64_t done = 0, looks = 0; done < vms; done += end_runs(sm, nodes)) {
+      if (++looks > 100 + 10 * vms) return state.SkipWithError("not all VMs had their backup");
+      look();
+    }
+  }
+  state.counters["longest_look_ms"] = std::chrono::duration<double, std::milli>(longest).count();
+}
+BENCHMARK(a_night)->Args({10, 100})->Args({100, 10'000})->Unit(benchmark::kMillisecond);
+
+}  // namespace
+}  // namespace blixard::state
