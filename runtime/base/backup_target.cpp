@@ -63,10 +63,9 @@ checked take_server(std::string_view server, backup_target& to) {
 }
 
 std::string_view next_line(std::string_view& text) {
-  const auto end = std::min(text.find('\n'), text.size());
-  auto line = text.substr(0, end);
-  text.remove_prefix(std::min(end + 1, text.size()));
-  if (line.ends_with('\r')) line.remove_suffix(1);
+  const auto line = text.substr(0, text.find_first_of("\r\n"));
+  text.remove_prefix(line.size());
+  text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<std::size_t>(text.size(), 1));
   return line;
 }
 
@@ -80,6 +79,13 @@ std::string_view unquoted(std::string_view value) {
   const bool has_quotes = value.size() >= 2 && value.front() == value.back() &&
                           (value.front() == '"' || value.front() == '\'');
   return has_quotes ? value.substr(1, value.size() - 2) : value;
+}
+
+/// A shell would read NAME=VALUE # TEXT without the text, and systemd with it.
+bool may_have_comment(std::string_view line) {
+  const auto value = trimmed(line.substr(line.find('=') + 1));
+  return unquoted(value) == value && (value.find(" #") != std::string_view::npos ||
+                                      value.find("\t#") != std::string_view::npos);
 }
 
 /// False: it is no such line.
@@ -117,8 +123,13 @@ checked take_secrets(std::string_view text, backup_target& to) {
     if (block != nullptr) {
       *block += std::string{line} + "\n";
       if (line.starts_with("-----END ")) block = nullptr;
-    } else if (!line.empty() && !line.starts_with('#') && !take_setting(line, to) &&
-               !take_host_key(line, to)) {
+    } else if (line.empty() || line.starts_with('#')) {
+      continue;
+    } else if (const bool is_setting = take_setting(line, to);
+               is_setting && may_have_comment(line)) {
+      return wrong("line " + std::to_string(number) + " of the secrets has a # behind its value",
+                   "give a comment a line of its own, or put the whole value in quotes");
+    } else if (!is_setting && !take_host_key(line, to)) {
       return wrong("line " + std::to_string(number) + " of the secrets is not understood",
                    "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
                    "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "

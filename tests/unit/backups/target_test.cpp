@@ -52,6 +52,14 @@ TEST(target, takes_secrets_as_other_tools_write_them) {
   EXPECT_EQ(t.known_hosts, "* ssh-ed25519 AAAA\n");
 }
 
+TEST(target, never_takes_a_comment_or_the_next_line_for_a_part_of_the_passphrase) {
+  EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD=a#b\r# old\r")->passphrase, "a#b");
+  EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD='a #b'")->passphrase, "a #b");
+  for (const auto* text : {"\r\nRESTIC_PASSWORD=a # old", "\nRESTIC_PASSWORD='a' # old"})
+    EXPECT_EQ(parse_target("/t", text).error().message,
+              "line 2 of the secrets has a # behind its value");
+}
+
 TEST(target, says_which_secret_is_missing_and_repeats_none) {
   const std::string pass = "RESTIC_PASSWORD=hush\n";
   const std::string key = "-----BEGIN PRIVATE KEY-----\nhush\n";
