@@ -402,14 +402,19 @@ class first_contact final : public before_command {
     if (!inv_.has("--to")) inv_.flags["--to"] = {own->url()};
     const auto target = target_of(inv_, "--to");
     if (!target) return finish_with(target.error());
+    const bool is_known = std::ranges::count(known.items(), target->url(), &P::url) != 0 ||
+                          std::ranges::count(known.idle_targets(), target->url()) != 0;
+    if (!is_known && !inv_.has("--secrets"))
+      return finish_with(
+          refuse("the cluster does not have the secrets of this target",
+                 "add --secrets FILE with the line RESTIC_PASSWORD=..., or --secrets -")
+              .value());
     auto& change = *(is_new ? command_.mutable_policy_create() : command_.mutable_policy_set());
     change.set_secrets(target->secrets());
     pb::StoreErrand errand;
     *errand.mutable_target() = *target;
     // A target that was in use and is empty now is not mounted.
-    errand.mutable_contact()->set_may_create(
-        std::ranges::count(known.items(), target->url(), &P::url) == 0 &&
-        std::ranges::count(known.idle_targets(), target->url()) == 0);
+    errand.mutable_contact()->set_may_create(!is_known);
     return errand_.start(std::move(errand));
   }
 

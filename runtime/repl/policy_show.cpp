@@ -86,12 +86,12 @@ std::vector<std::string> selector_texts(const P& p) {
 
 // ---------------------------------------------------------------- text
 
-/// "env=prod", "web, db of shop", "all of all tenants".
+/// "env=prod", "web, db of shop", "all VMs of all tenants".
 std::string choice_text(const P& p) {
   std::string out;
   for (const auto& vm : p.vms()) append(out, ", ", vm);
   for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
-  if (out.empty()) out = "all";
+  if (out.empty()) out = "all VMs";
   if (p.tenant() == default_tenant) return out;
   return out + (p.tenant() == "*" ? " of all tenants" : " of " + p.tenant());
 }
