@@ -51,9 +51,11 @@ if(NOT BLIXARD_SANITIZE)
   add_test(NAME bench_disks_smoke COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/disks.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk>
     --floor $<TARGET_FILE:put_floor> --smoke)
+  add_test(NAME bench_backups_smoke COMMAND ${Python3_EXECUTABLE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/backups.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk> --smoke)
   add_test(NAME bench_moves_smoke COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/moves.py --bin $<TARGET_FILE:blixard> --smoke)
-  set_tests_properties(bench_disks_smoke bench_moves_smoke PROPERTIES LABELS bench TIMEOUT 600)
+  set_tests_properties(bench_backups_smoke bench_disks_smoke bench_moves_smoke PROPERTIES LABELS bench TIMEOUT 600)
 endif()
 if(NOT BLIXARD_SANITIZE)
   add_test(NAME bench_rights_smoke COMMAND ${Python3_EXECUTABLE}

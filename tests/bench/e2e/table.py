@@ -15,6 +15,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 
+from backups import LONGEST_WRITE_MS, MEMORY_MB, PROCESSOR_SECONDS
 from compare import ETCD, FLOOR, OURS, P50, P99, RATE, RSS_TARGET, SERVER_CPU, Report
 from images import FETCH_RATIO, start_seconds
 from large_snapshot import GAP_P999_MS
@@ -253,6 +254,15 @@ def images_rows(report: Report) -> Iterator[Report]:
            "met": seconds <= wanted}
 
 
+def backups_rows(report: Report) -> Iterator[Report]:
+    for figure, unit, ours, most in (
+            ("processor for an unchanged disk", "s", statistics.median(report["processor_s"]), PROCESSOR_SECONDS),
+            ("longest write of the guest", "ms", statistics.median(report["longest_ms"]), LONGEST_WRITE_MS),
+            ("memory", "MB", report["memory_mb"], MEMORY_MB)):
+        yield {"part": "backups", "figure": figure, "unit": unit, "ours": ours, "target": f"<= {most:g}",
+               "met": ours <= most}
+
+
 def disks_rows(report: Report) -> Iterator[Report]:
     for what, ours, theirs, ratio, least in report["figures"]:
         yield {"part": "disk of a guest", "figure": what, "unit": "us", "ours": ours, "ordinary": theirs,
@@ -289,7 +299,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
     for name, make in (("compare", (end_to_end_rows, memory_rows)), ("availability", (availability_rows,)),
                        ("catching_up", (catching_up_rows,)), ("forwarding", (forwarding_rows,)),
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
-                       ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
+                       ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"

@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""What the backup of an unchanged disk costs its host, and the guest that writes meanwhile.
+
+    backups.py --bin BLIXARD --guest GUEST_DISK [--mebibytes N] [--rounds N] [--smoke] [--json FILE]
+
+One node, and a folder as the target. The VM has a disk of 2 GiB with so much data, half of which can be compressed.
+After the first backup come those that are measured: processor time of the node, its restic and qemu-img, and the VM's
+QEMU; the most memory that one restic had. In further ones the guest writes (guest_disk.cpp), and times its writes.
+
+Exit codes: 0 it ran (met targets or not), 1 something failed.
+"""
+from __future__ import annotations
+
+import argparse
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import re
+import statistics
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from compare import Report, say
+from disks import MIB, START, Guest
+from on_cluster import parser_of, run
+
+if TYPE_CHECKING:
+    from harness import Cluster  # when it runs, only compare.py knows where that is
+
+PROCESSOR_SECONDS, LONGEST_WRITE_MS, MEMORY_MB = 3.0, 50.0, 200.0
+WRITTEN_MIB = 64  # the guest's part of its disk
+
+
+def processor_seconds(pid: int) -> float:
+    """With the children that it has waited for."""
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+
+
+def children_megabytes(pid: int) -> Iterator[float]:
+    """The most that each has had so far."""
+    for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
+        with contextlib.suppress(OSError):  # it has ended meanwhile
+            for child in children.read_text().split():
+                status = pathlib.Path(f"/proc/{child}/status").read_text()
+                if found := re.search(r"^Name:\t(?:restic|qemu-img)$.*^VmHWM:\s*(\d+)", status, re.M | re.S):
+                    yield int(found[1]) * 1024 / 1e6
+
+
+def create(cluster: Cluster, options: argparse.Namespace) -> Guest:
+    import writing_guest  # where the cluster's library is
+    image, secrets, target = (cluster.folder / name for name in ("image", "secrets", "target"))
+    with open(image, "wb") as file:
+        file.seek(WRITTEN_MIB * MIB)
+        for _ in range(options.mebibytes):
+            file.write(os.urandom(MIB // 2).hex().encode())
+        file.truncate(options.disk_mebibytes * MIB)
+    cluster.ok("image", "add", "data", "--on-node", str(image), timeout=300)
+    files = {"writer": START.encode(), "measure": pathlib.Path(options.guest).read_bytes()}
+    vm = cluster.ok("vm", "create", "web", "--image", "data", *writing_guest.flags(cluster.folder, files))
+    secrets.write_text("RESTIC_PASSWORD=of a benchmark\n")
+    target.mkdir()
+    at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+    cluster.ok("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off",
+               "--to", str(target), "--secrets", str(secrets))
+    there = cluster[0].data / "vms" / str(vm["id"])
+    guest = Guest("the VM", there / "console.log", lambda text: (there / "console.in").open("w").write(text) and None)
+    guest.await_word("^measures")
+    return guest
+
+
+def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
+    guest = create(cluster, options)
+    node, qemu = cluster[0].pid, cluster.ok("vm", "show", "web")["pid"]
+    report: Report = {"mebibytes": options.mebibytes, "processor_s": [], "longest_ms": [], "idle_longest_ms": [],
+                      "memory_mb": 0.0}
+
+    def back_up(writes: bool) -> float:
+        """The guest's longest write; or seconds of processor, if it does not write."""
+        before, longest = processor_seconds(node) + processor_seconds(qemu), 0.0
+        with concurrent.futures.ThreadPoolExecutor() as beside:
+            backup = beside.submit(cluster.ok, "backup", "run", "web")
+            while not backup.done():
+                report["memory_mb"] = max([report["memory_mb"], *children_megabytes(node)])
+                if writes:
+                    longest = max(longest, guest.ask("longest", 200) / 1000)
+                else:
+                    time.sleep(0.02)
+            backup.result()
+        return longest if writes else processor_seconds(node) + processor_seconds(qemu) - before
+
+    report["first_s"] = back_up(writes=False)
+    report["processor_s"] = [back_up(writes=False) for _ in range(options.rounds)]
+    for _ in range(options.rounds):
+        report["idle_longest_ms"].append(guest.ask("longest", options.writes) / 1000)
+        report["longest_ms"].append(back_up(writes=True))
+    say(str(report))
+    return report
+
+
+def print_report(report: Report) -> None:
+    print(f"unchanged disk with {report['mebibytes']} MiB: {statistics.median(report['processor_s']):.1f} s"
+          f" of processor (wanted: <= {PROCESSOR_SECONDS:g}); the first backup: {report['first_s']:.1f} s")
+    print(f"longest write of the guest: {statistics.median(report['longest_ms']):.0f} ms (wanted: <="
+          f" {LONGEST_WRITE_MS:g}); without a backup: {statistics.median(report['idle_longest_ms']):.0f} ms")
+    print(f"memory: {report['memory_mb']:.0f} MB (wanted: <= {MEMORY_MB:g})")
+
+
+def options_of(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = parser_of(__doc__, "one round with 4 MiB", quick="one round")
+    parser.add_argument("--guest", required=True, help="the program guest_disk")
+    parser.add_argument("--mebibytes", type=int, default=540, help="of data")
+    parser.add_argument("--disk-mebibytes", type=int, default=2048)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--writes", type=int, default=5000, help="without a backup, for comparison")
+    options = parser.parse_args(arguments)
+    if options.quick or options.smoke:
+        options.rounds = 1
+    if options.smoke:
+        options.mebibytes, options.disk_mebibytes, options.writes = 4, 128, 10
+    return options
+
+
+if __name__ == "__main__":
+    sys.exit(run("backups.py", options_of(sys.argv[1:]), measure, print_report, nodes=1))

@@ -1,0 +1,91 @@
+"""The real restic for the nodes of a test, behind a script that can hold it before a step.
+
+restic spends half a second on its passphrase each time, and two on a new store. So where the target is a folder, `init`
+copies a store whose key costs nothing to open. All else is restic's own work.
+"""
+import base64
+import functools
+import hashlib
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+from harness import eventually
+
+PASSPHRASE = "correct-horse-battery"
+PROGRAM = shutil.which("restic")
+
+SCRIPT = """#!/bin/sh
+for step; do case $step in init|snapshots|backup|check|tag|forget|prune) break ;; esac; done
+case $3 in */clusters/*) ;; *)
+  [ -e {folder}/hold-$step ] && echo $$ >{folder}/held
+  while [ -e {folder}/hold-$step ]; do sleep 0.05; done
+esac
+case $step$3 in init/*) mkdir -p "$3" && exec cp -r {folder}/empty/. "$3" ;; esac
+exec {program} "$@"
+"""
+
+
+def by_hand(store, *words):
+    """What restic prints, without Blixard."""
+    return subprocess.run([PROGRAM, "--no-cache", "-r", store, *words], env={"RESTIC_PASSWORD": PASSPHRASE},
+                          check=True, stdout=subprocess.PIPE).stdout
+
+
+def _sealed(key, plain):
+    """AES-256-CTR with Poly1305-AES, as restic's design document has it."""
+
+    def aes(mode, secret, data, *more):
+        return subprocess.run(["openssl", "enc", mode, "-nopad", "-K", secret.hex(), *more], input=data, check=True,
+                              stdout=subprocess.PIPE).stdout
+
+    nonce = os.urandom(16)
+    text = aes("-aes-256-ctr", key[:32], plain, "-iv", nonce.hex())
+    r, mac = int.from_bytes(key[48:], "little") & 0x0FFFFFFC0FFFFFFC0FFFFFFC0FFFFFFF, 0
+    for at in range(0, len(text), 16):
+        mac = (mac + int.from_bytes(text[at:at + 16] + b"\1", "little")) * r % (2**130 - 5)
+    mac += int.from_bytes(aes("-aes-128-ecb", key[32:48], nonce), "little")
+    return nonce + text + (mac % 2**128).to_bytes(16, "little")
+
+
+@functools.cache
+def _empty_store():
+    folder = tempfile.TemporaryDirectory(prefix="blixard-test.")
+    by_hand(folder.name, "init")
+    master = by_hand(folder.name, "cat", "masterkey")
+    (costly,) = pathlib.Path(folder.name, "keys").iterdir()
+    key = {**json.loads(costly.read_text()), "N": 2, "r": 1, "p": 1}
+    derived = hashlib.scrypt(PASSPHRASE.encode(), salt=base64.b64decode(key["salt"]), n=2, r=1, p=1, dklen=64)
+    text = json.dumps({**key, "data": base64.b64encode(_sealed(derived, master)).decode()}).encode()
+    costly.with_name(hashlib.sha256(text).hexdigest()).write_bytes(text)
+    costly.unlink()
+    return folder
+
+
+class Restic:
+    """`env` is for nodes; `secrets` is a file with the passphrase."""
+
+    def __init__(self, folder):
+        self.folder = pathlib.Path(folder) / "restic"
+        shutil.copytree(_empty_store().name, self.folder / "empty")
+        (self.folder / "restic").write_text(SCRIPT.format(folder=self.folder, program=PROGRAM))
+        (self.folder / "restic").chmod(0o755)
+        self.env = {"PATH": f"{self.folder}:{os.environ['PATH']}"}
+        self.secrets = self.folder / "secrets"
+        self.secrets.write_text(f"RESTIC_PASSWORD={PASSPHRASE}\n")
+
+    def hold(self, step):
+        """Before that step on the store of a VM."""
+        (self.folder / "held").write_text("")
+        (self.folder / f"hold-{step}").touch()
+
+    def held(self):
+        """Its pid, once it waits."""
+        return int(eventually("restic waits", (self.folder / "held").read_text))
+
+    def let_go(self):
+        for hold in self.folder.glob("hold-*"):
+            hold.unlink()

@@ -1,0 +1,64 @@
+"""What the tests of targets share: a cluster with the VM `web`, and a policy that never comes due by itself."""
+import concurrent.futures
+import pathlib
+import shutil
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import counting_disk  # noqa: E402
+import restic  # noqa: E402
+from harness import PATIENCE, Case, Cluster  # noqa: E402
+
+
+class BackedUp(Case):
+    def setUp(self):
+        super().setUp()
+        if not restic.PROGRAM or not shutil.which("qemu-system-x86_64"):
+            self.skipTest("nothing was tested: restic or QEMU is not installed")
+        self.restic = restic.Restic(self.folder)
+        self.target = self.folder / "target"
+        self.target.mkdir()
+        self.beside = concurrent.futures.ThreadPoolExecutor()
+        self.addCleanup(self.beside.shutdown, wait=False)
+
+    def start(self, *flags, nodes=1, more=b""):
+        """`flags`: of the VM. `more`: on its disk."""
+        folder = self.folder / f"cluster{len(self.clusters)}"
+        folder.mkdir()
+        cluster = Cluster(folder, ["--backend", "qemu", "--disk", "10G", "--memory", "4G"], self.restic.env)
+        self.clusters.append(cluster)
+        for _ in range(nodes):
+            cluster.add()
+        cluster.wait_ready().wait_voters()
+        (folder / "disk.raw").write_bytes(counting_disk.image() + more)
+        cluster.ok("image", "add", "counter", str(folder / "disk.raw"))
+        cluster.ok("vm", "create", "web", "--image", "counter", "--memory", "32M", *flags)
+        return cluster
+
+    def stopped(self, more=b""):
+        """The VM has run: a disk that was never used has no backups."""
+        cluster = self.start(more=more)
+        cluster.ok("wait", "vm", "web", "--for=running", timeout=PATIENCE)
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=PATIENCE)
+        return cluster
+
+    def policy(self, *flags, to=None, secrets=None):
+        """The words that create it."""
+        at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+        return ("policy", "create", "nightly", "--vm", "web", "--at", at, "--zone", "UTC", "--test", "off",
+                "--to", str(to or self.target), "--secrets", str(secrets or self.restic.secrets), *flags)
+
+    def back_up(self, cluster):
+        (run,) = cluster.ok("backup", "run", "web")["runs"]
+        return run
+
+    def refusal(self, cluster, *words):
+        code, answer = cluster.ctl(*words or ("backup", "run", "web"))
+        self.assertNotEqual(code, 0, answer)
+        return answer["error"]["message"]
+
+    def listed(self, cluster, *flags):
+        """[(time, good)], oldest first."""
+        return [(b["taken_ms"], b["good"]) for b in cluster.ok("backup", "list", "web", *flags)["backups"]]

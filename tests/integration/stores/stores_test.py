@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Backups in a folder: what is in them, and what comes of a run when the target, restic or a node fails."""
+import json
+import os
+import pathlib
+import signal
+import subprocess
+
+from backed_up import BackedUp  # finds the library
+import counting_disk
+import disk
+import restic
+from harness import eventually, is_alive, main, run
+
+
+class Stores(BackedUp):
+    def counted(self, cluster, beyond=0):
+        def said():
+            code, answer = cluster.ctl("vm", "logs", "web", "-n", "100000")
+            last = max(counting_disk.said(answer["result"]["lines"]), default=0) if code == 0 else 0
+            return last > beyond and last
+
+        return eventually("the guest counts", said)
+
+    def test_a_backup_has_all_disks_of_a_running_vm_and_needs_no_blixard_to_be_read(self):
+        cluster = self.start("--stopped")
+        cluster.ok("disk", "create", "data", "--size", "64M")
+        cluster.ok("disk", "attach", "data", "web")
+        cluster.ok("vm", "start", "web")
+        cluster.ok(*self.policy("--keep", "1"))
+        before = self.counted(cluster, 3)
+        self.restic.hold("backup")
+        running = self.beside.submit(self.back_up, cluster)
+        process = pathlib.Path(f"/proc/{self.restic.held()}")
+        shown = [(process / part).read_text() for part in ("cmdline", "environ")]
+        self.assertEqual([t["kind"] for t in cluster.ok("task", "list")["tasks"]], ["backup"])
+        self.restic.let_go()
+        first = running.result()
+        self.assertRegex(first["path"], r"^default/web\.[0-9a-f]{8}$")
+
+        out = self.folder / "by-hand"
+        restic.by_hand(self.target / first["path"], "restore", "--tag", "good", "latest", "--target", out)
+        self.assertEqual(sorted(f.name for f in out.iterdir()), ["disk-data.qcow2", "disk.qcow2", "disk.qcow2.json"])
+        subprocess.run(["qemu-img", "convert", "-O", "raw", out / "disk.qcow2", out / "raw"], check=True)
+        self.assertLessEqual(before, counting_disk.counted((out / "raw").read_bytes()))
+        again = cluster.ok("backup", "restore", str(out / "disk.qcow2"), "web2", "--stopped")
+        self.assertEqual([d["bytes"] for d in again["disks"]][1:], [64 << 20])
+        cluster.ok("vm", "delete", "web2", "--force", "--now")
+
+        cluster.ok("policy", "run", "nightly")  # the state of the cluster, too
+        eventually("the policy has run", lambda: len(cluster.ok("backup", "list")["stores"]) == 2
+                   and cluster.ok("policy", "show", "nightly")["counts"]["owed"] == 0)
+        stores = cluster.ok("backup", "list")["stores"]
+        self.assertEqual([(s["vm"], s["ours"]) for s in stores], [("", True), ("web", True)])
+        ((second, good),) = self.listed(cluster)
+        self.assertTrue(good and second > first["taken_ms"])
+        state = restic.by_hand(self.target / stores[0]["path"], "dump", "latest", "cluster.backup")
+        (out / "state").write_bytes(state)
+        code, _, err = run("restore", str(out / "state"), "--data-dir", str(out / "node"), "--others-are-off")
+        self.assertEqual(code, 0, err)
+
+        shown += [cluster[0].log(), state.decode("latin-1"), (out / "disk.qcow2.json").read_text()]
+        for words in ("event list", "policy list", "policy show nightly", "vm show web", "backup list web", "metrics"):
+            shown.append(json.dumps(cluster.ok(*words.split())))
+        self.assertEqual([text for text in shown if restic.PASSPHRASE in text], [])
+
+    def test_two_clusters_share_a_target_and_each_deletes_its_own(self):
+        one, other = self.stopped(), self.stopped()
+        self.assertIn("is not there", self.refusal(one, *self.policy(to=self.target / "typo")))
+        one.ok(*self.policy())
+        wrong = self.folder / "wrong"
+        wrong.write_text("RESTIC_PASSWORD=another\n")
+        self.assertIn("the passphrase does not open", self.refusal(other, *self.policy(secrets=wrong)))
+        ours = self.back_up(one)
+        named = ("--from", str(self.target), "--secrets", str(self.restic.secrets))
+        self.assertEqual(self.listed(other, *named), [(ours["taken_ms"], True)])
+        other.ok(*self.policy())
+        theirs = self.back_up(other)
+        self.assertNotEqual(ours["path"], theirs["path"])
+
+        delete = ("backup", "delete", "web", "--all", "--yes")
+        self.assertIn("the newest good backup stays", self.refusal(one, *delete))
+        one.ok("vm", "delete", "web", "--now")
+        one.ok("policy", "delete", "nightly")
+        self.assertEqual(len(self.listed(one)), 2)
+        self.assertEqual([b["taken_ms"] for b in one.ok(*delete)["backups"]], [ours["taken_ms"]])
+        self.assertEqual([f for f in (self.target / ours["path"] / "data").rglob("*") if f.is_file()], [])
+        self.assertEqual([s["path"] for s in other.ok("backup", "list")["stores"]], [theirs["path"]])
+
+    def test_a_target_that_is_full_read_only_or_not_mounted_says_so_and_loses_nothing(self):
+        self.target = disk.mount(self, "16m")
+        cluster = self.stopped()
+        cluster.ok(*self.policy())
+        kept = [(self.back_up(cluster)["taken_ms"], True)]
+
+        ballast = disk.fill(self.target)
+        self.assertIn(f"the target {self.target} is full", self.refusal(cluster))
+        self.assertEqual(self.listed(cluster), kept)
+        ballast.unlink()
+
+        subprocess.run(["mount", "-o", "remount,ro", self.target], check=True)
+        self.assertIn(f"the target {self.target} is read-only", self.refusal(cluster))
+        self.assertEqual(self.listed(cluster), kept)
+        subprocess.run(["mount", "-o", "remount,rw", self.target], check=True)
+
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", self.target], check=True)  # as empty as a bare mount point
+        try:
+            self.assertIn("is empty, or not mounted", self.refusal(cluster))
+            self.assertEqual(list(self.target.iterdir()), [])
+        finally:
+            subprocess.run(["umount", self.target], check=True)
+        self.assertEqual(self.back_up(cluster)["warning"], "")
+
+    def test_a_store_that_has_lost_data_is_left_for_a_new_one(self):
+        data = self.random.randbytes(1 << 20)
+        cluster = self.stopped(more=data)
+        cluster.ok(*self.policy())
+        first = self.back_up(cluster)["path"]
+        # What `prune` does beside a writer without a lock. The next `restic backup` exits with 0.
+        max((self.target / first / "data").glob("*/*"), key=lambda pack: pack.stat().st_size).unlink()
+        second = self.back_up(cluster)
+        self.assertEqual(second["path"], first + "-2")
+        self.assertIn("is damaged", second["warning"])
+        self.assertIn(data[-4096:], restic.by_hand(self.target / second["path"], "dump", "latest", "disk.qcow2"))
+        third = self.back_up(cluster)
+        self.assertEqual((third["path"], third["warning"]), (second["path"], ""))
+        self.assertLess(third["added_bytes"], 10_000)
+
+    def test_restic_and_its_node_may_be_killed_at_each_step(self):
+        cluster = self.stopped()
+        cluster.ok(*self.policy("--keep", "1d"))
+        for step in ("snapshots", "init", "backup", "check", "tag"):
+            self.restic.hold(step)
+            running = self.beside.submit(self.refusal, cluster)
+            os.kill(self.restic.held(), signal.SIGKILL)
+            self.assertIn("it was killed", running.result(), step)
+            self.restic.let_go()
+        self.assertEqual([good for _, good in self.listed(cluster)], [False, False])
+
+        self.restic.hold("forget")
+        running = self.beside.submit(cluster.ctl, "backup", "run", "web")
+        pid = self.restic.held()
+        cluster[0].kill()
+        eventually("restic dies with its node", lambda: not is_alive(pid))
+        self.restic.let_go()
+        self.assertTrue((cluster[0].data / "backup").exists())
+        cluster[0].start()
+        eventually("its files go", lambda: not (cluster[0].data / "backup").exists())
+        cluster.wait_ready()
+        running.result()
+
+        (store,) = self.target.glob("default/*")
+        with subprocess.Popen([restic.PROGRAM, "--no-cache", "-q", "-r", store, "backup", "--stdin"],
+                              stdin=subprocess.PIPE, env={"RESTIC_PASSWORD": restic.PASSPHRASE}) as writer:
+            eventually("it has its lock", lambda: [f for f in (store / "locks").iterdir() if "tmp" not in f.name])
+            self.assertIn("another restic is working", self.refusal(cluster))
+            writer.kill()
+        last = self.back_up(cluster)
+        self.assertEqual(self.listed(cluster), [(last["taken_ms"], True)])
+
+    def test_a_run_outlives_the_leader_but_not_the_lease_of_its_node(self):
+        cluster = self.start("--node", "2", nodes=3)
+        cluster.ok(*self.policy("--cluster-state", "off"))
+        self.counted(cluster)
+        node, others = cluster[1], [cluster[0], cluster[2]]
+        self.restic.hold("check")
+        running = self.beside.submit(self.back_up, node)
+        self.restic.held()
+        leader = next((n for n in others if n is cluster.leader()), others[0])
+        leader.kill()
+        cluster.leader()
+        self.restic.let_go()
+        kept = running.result()["taken_ms"]
+
+        self.restic.hold("check")
+        node.ok("policy", "run", "nightly")
+        pid = self.restic.held()
+        next(n for n in others if n is not leader).kill()
+        eventually("restic is killed", lambda: not is_alive(pid))
+        self.assertEqual([b for b in self.listed(node) if b[1]], [(kept, True)])
+
+
+if __name__ == "__main__":
+    main()
