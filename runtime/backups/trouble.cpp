@@ -17,6 +17,7 @@ struct sign {
 // The first that is found counts. restic asks "Is there a repository?" whatever kept it from the
 // file `config`, and calls a store damaged of which it could not fetch a file: those come last.
 constexpr auto signs = std::to_array<sign>({
+    {"restic-temp-pack", trouble::other},  // it is /tmp that is full, and not the target
     {"Host key verification failed", trouble::unknown_server},
     {"x509: ", trouble::unknown_server},
     {"Permission denied (publickey", trouble::keys_refused},

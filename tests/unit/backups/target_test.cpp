@@ -91,6 +91,7 @@ TEST(trouble, is_what_kept_restic_from_a_store_and_not_its_guess) {
            {"Load(<data/1>): connection lost\nFatal: repository contains errors\n",
             trouble::unreachable},
            {"pack 12: does not exist\nFatal: repository contains errors\n", trouble::damaged},
+           {"write /tmp/restic-temp-pack-1: no space left on device", trouble::other},
            {"", trouble::other}})
     EXPECT_EQ(diagnose(said).cause, cause) << said;
 }
