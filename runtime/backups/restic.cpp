@@ -46,7 +46,8 @@ unique_fd in_memory(const std::string& text) {
 }
 
 /// `ssh` closes what it inherits, so it reads the files of its parent, restic. It reads no settings
-/// and no keys of the user, and asks nobody.
+/// and no keys of the user, and asks nobody. Its errors come to us directly: restic may exit before
+/// it has passed them on.
 std::string ssh_command(const backup_target& t) {
   const auto of_restic = [](slot s) { return "/proc/$PPID/fd/" + std::to_string(s); };
   auto host = t.host;
@@ -56,7 +57,8 @@ std::string ssh_command(const backup_target& t) {
          " -o GlobalKnownHostsFile=none -o StrictHostKeyChecking=yes -o UpdateHostKeys=no"
          " -o IdentitiesOnly=yes -o BatchMode=yes -o ConnectTimeout=20 -o ServerAliveInterval=15"
          " -p " +
-         (t.port.empty() ? "22" : t.port) + " -l " + t.user + " -s " + host + " sftp'";
+         (t.port.empty() ? "22" : t.port) + " -l " + t.user + " -s " + host + " sftp 2>" +
+         of_restic(err) + "'";
 }
 
 std::vector<std::string> arguments(const backup_target& t, const std::string& path,

@@ -80,7 +80,7 @@ class backup_run {
  private:
   [[nodiscard]] std::string files() const { return here_.folder + "/files"; }
 
-  /// A second attempt begins minutes after the first has ended, or has lost its node's lease.
+  /// A second attempt begins only when the first has ended, or its node's lease has.
   [[nodiscard]] store store_at(int number) const {
     auto path = run_.vm_id() == 0
                     ? path_of_cluster(here_.cluster)
