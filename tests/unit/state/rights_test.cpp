@@ -240,6 +240,23 @@ TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) 
   }
 }
 
+TEST_F(locked, backups_are_listed_by_viewers_deleted_by_admins_and_sought_elsewhere_by_few) {
+  const auto may_ask = [this](const std::string& name, const std::string& errand) {
+    auto q = from_text<pb::Query>("store_errand { " + errand + " }");
+    *q.mutable_who() = called(name);
+    return !f.sm.refusal_of(q, needs::store_errand);
+  };
+  EXPECT_TRUE(may_ask("viewer-shop", "list {}"));
+  EXPECT_FALSE(may_ask("stranger", "list {}"));
+  EXPECT_TRUE(may_ask("viewer-shop", "list { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "list { vm: 'db' }"));
+  EXPECT_TRUE(may_ask("admin-shop", "remove { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("operator-all", "remove { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "target { url: '/t' } list { tenant: 'shop' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "contact {}"));
+  EXPECT_TRUE(may_ask("admin-all", "target { url: '/t' } contact {}"));
+}
+
 TEST_F(locked, a_refusal_says_what_is_lacking_and_who_can_give_it_and_changes_nothing) {
   grant("alice", "VIEWER", "crm");
   const auto a = does("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
