@@ -1,5 +1,6 @@
 // Every code has a sentence, and clusters of levels 0 and 1 keep theirs.
 #include "runtime/words/reasons.hpp"
+#include "messages/errc.hpp"
 
 #include <gtest/gtest.h>
 
