@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""Policies in running nodes: the leader's real clock, the question at a terminal, where secrets must not be."""
+import subprocess
+import time
+
+import pexpect
+from backed_up import BackedUp
+from harness import BIN, PATIENCE, environment, eventually, fetch, main, run
+from restic import PASSPHRASE
+
+# libfaketime would move the node's monotonic timers, too.
+LATER = """
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
+  const int failed = syscall(SYS_clock_gettime, clock, now);
+  if (clock == CLOCK_REALTIME) now->tv_sec += HOURS * 3600;
+  return failed;
+}
+"""
+
+
+def later(hours, folder):
+    """The environment of a node whose calendar is so far ahead."""
+    library = str(folder / "later.so")
+    subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=LATER, text=True,
+                   check=True)
+    return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
+
+
+class Policies(BackedUp):
+    def test_a_time_that_has_passed_while_the_node_was_off_is_made_up_for_once(self):
+        cluster = self.cluster(1)
+        cluster.ok("vm", "create", "desk", "--backend", "process", "--command", "sleep 600", "--label", "hours=day")
+        at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+        cluster.ok("policy", "create", "evening", "--do", "stop", "--label", "hours=day", "--at", at, "--zone", "UTC")
+        eventually("the leader has said when", lambda: cluster.ok("policy", "show", "evening")["next_ms"])
+        self.assertEqual(cluster.ok("vm", "show", "desk")["desired"], "running")
+        cluster[0].kill()
+        cluster[0].env = later(61, self.folder)
+        cluster[0].start()
+        cluster.wait_ready()
+        eventually("it is told to stop", lambda: cluster.ok("vm", "show", "desk")["desired"] == "stopped")
+        (due,) = cluster.ok("event", "list", "--kind", "policy.due")["events"]
+        self.assertIn("after it has missed 2 dates", due["text"])
+        self.assertIn("policy evening", [e["who"] for e in cluster.ok("vm", "show", "desk")["events"]])
+
+    def test_a_typed_passphrase_is_shown_nowhere_and_backups_and_snapshots_follow(self):
+        cluster = self.start()
+        node = cluster[0]
+        history = self.folder / "history"
+        shell = pexpect.spawn(BIN, ["repl", "--connect", node.address], timeout=PATIENCE, encoding="utf-8",
+                              env=environment(BLIXARD_HISTORY=str(history), TERM="xterm"), dimensions=(24, 300))
+        self.addCleanup(shell.close, force=True)
+        seen = ""
+        for prompt, line in (("> ", " ".join(self.policy(secrets="-"))), ("not shown\\): ", PASSPHRASE),
+                             ("again: ", PASSPHRASE), ("keep it outside the cluster", "quit")):
+            shell.expect(prompt)
+            seen += shell.before
+            shell.sendline(line)
+        shell.expect(pexpect.EOF)
+        self.assertIn("--secrets", history.read_text())
+
+        cluster.ok("wait", "vm", "web")
+        cluster.ok("policy", "run", "nightly")
+
+        def is_done():
+            policy = cluster.ok("policy", "show", "nightly")
+            return policy["counts"]["good"] == 1 and policy["cluster_state"]["state"] == "good"
+
+        eventually("the VM and the state have a good backup", is_done, 4 * PATIENCE)
+        (cover,) = cluster.ok("vm", "show", "web")["policies"]
+        self.assertEqual(self.listed(cluster), [(cover["good_ms"], True)])
+        series = 'blixard_vm_backup_good_timestamp_seconds{tenant="default",vm="web",policy="nightly"} '
+        eventually("Prometheus can know",
+                   lambda: f"{series}{cover['good_ms'] // 1000}\n" in fetch(node.metrics, "/metrics/vms")[1])
+        self.assertIn('blixard_backup_vms{state="good"} 1', fetch(node.metrics, "/metrics")[1])
+
+        cluster.ok("policy", "create", "rolling", "--do", "snapshot", "--all", "--keep", "1")
+        taken = []
+        for _ in range(2):
+            cluster.ok("policy", "run", "rolling")
+            taken += eventually("one snapshot, a new one", lambda: [
+                s["name"] for all_ in [cluster.ok("snapshot", "list")["snapshots"]] for s in all_
+                if len(all_) == 1 and s["name"] not in taken and
+                not cluster.ok("policy", "show", "rolling")["counts"]["owed"]])
+        self.assertRegex(taken[0], r"^web@rolling-\d{8}$")
+
+        cluster.ok("cluster", "backup", str(self.folder / "state.blx"))
+        seen += str(cluster.ok("event", "list")) + str(cluster.ok("policy", "list")) + history.read_text()
+        node.terminate()
+        code, log, _ = run("wal", "dump", str(node.data))
+        self.assertEqual(code, 0)
+        self.assertNotIn(PASSPHRASE, seen + log + node.log())
+        self.assertNotIn(PASSPHRASE.encode(), (self.folder / "state.blx").read_bytes())
+
+
+if __name__ == "__main__":
+    main()
