@@ -12,7 +12,7 @@ void move_source::decide(const whereabouts& vm, std::uint64_t now_ms) {
   if (vm.generation < vm_.generation) return;
   vm_ = vm;
   if (failure_ && failure_->generation < vm.generation) failure_.reset();
-  if (!vm.to) fail(move_failure::cause::copy_out);
+  if (!vm.to && !planted(copies_bug::handed_to_old_copy)) fail(move_failure::cause::copy_out);
   settle(now_ms);
 }
 

@@ -89,6 +89,7 @@ void cluster::propose(host& from, std::function<bool(view&)> change, std::uint64
 
 void cluster::propose(host& from, const copies::wish& wish) {
   world_.check_found(wish);
+  if (wish.what == copies::change::hand_over) world_.contradict_hand_over();
   world_.tempt(wish.copy ? world_.at(wish.copy) : from);
   propose(
       from, [this, entry = change_of(wish, {}, from.id)](view& v) { return carry_out(v, entry); },
@@ -105,9 +106,7 @@ bool cluster::hand_over(view& v, const pb::CopiesChange& change) {
               may ? "done" : may.error().message.c_str());
   if (!may) return false;
   state::hand_over(v.vm, change);
-  for (const auto node : {change.node(), change.copy()}) world_.tempt(world_.at(node_id{node}), 6);
-  // The target must do without the source's knowing of it.
-  if (world_.is_healed) world_.at(node_id{change.node()}).lags_until = world_.now() + 3 * second;
+  world_.follow_hand_over(world_.at(node_id{change.node()}), world_.at(node_id{change.copy()}));
   return true;
 }
 

@@ -125,8 +125,8 @@ void guard::watch_stream() {
 }
 
 void guard::send_memory() {
-  later(world_.takes(40 * ms), [this] {
-    if (is_dead_ || !guest_.runs()) return;
+  later(world_.takes(40 * ms), [this, way = out_] {
+    if (is_dead_ || !guest_.runs() || way != out_) return;
     auto& s = *out_;
     if (is_broken(s)) return end_sending(false);
     // Who has loaded all of it says so, and that has to arrive, too.

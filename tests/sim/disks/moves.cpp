@@ -51,6 +51,20 @@ void world::tell_to_stay() {
   });
 }
 
+void world::contradict_hand_over() {
+  if (!is_healed && chance.one_in(4)) tell_to_stay();
+}
+
+void world::follow_hand_over(host& source, host& target) {
+  // The target has to do without the source's knowing of it.
+  if (is_healed || chance.one_in(4)) source.lags_until = now_ + 3 * second;
+  tempt(source, 6);
+  tempt(target, 6);
+  if (is_healed || !chance.one_in(4)) return;
+  // The VM may be back before the source knows that it has left.
+  after(chance.between(1, 1'000) * ms, [this, &target] { strike(fault::moved, target); });
+}
+
 // --- nodes
 
 bool host::receive(std::uint64_t generation) {

@@ -76,6 +76,9 @@ class world {
   [[nodiscard]] host& at(node_id node) const;
   /// Something is about to happen that this host has a part in: a good moment for a fault.
   void tempt(host& where, std::uint64_t one_in = 40);
+  /// The worst that can happen when a hand-over is wished for, and when it is applied.
+  void contradict_hand_over();
+  void follow_hand_over(host& source, host& target);
   /// Whether two hosts hear each other.
   [[nodiscard]] bool reach(const host& a, const host& b) const;
   /// All copies that the cluster has for good, and whose files prove it.

@@ -70,11 +70,12 @@ export function takeSnapshot(vm) {
 
 /** A move that is under way can only be cancelled here. */
 function moveItem(vm) {
-  const waiting = ['until_done', 'no_wait'];
+  const never = ['tenant', 'until_done', 'no_wait'];
   const title = vm.move_to ? 'Cancel its move' : 'Move to another host';
-  const options = vm.move_to ? { values: { abort: true }, without: ['to', 'cold', 'live', 'verify', ...waiting] }
-    : { first: ['to', 'cold', 'live'], without: ['abort', ...waiting] };
-  return { title, note: 'vm move', run: () => about(vm, 'vm move', title, 'vm', options) };
+  const options = vm.move_to
+    ? { button: 'Abort', values: { abort: true }, without: ['to', 'cold', 'live', 'verify', ...never] }
+    : { first: ['to', 'cold', 'live'], without: ['abort', ...never] };
+  return { title, note: 'vm move', run: () => about(vm, 'vm move', title, 'name', options) };
 }
 
 /** The items of a VM's menu. */
