@@ -25,6 +25,8 @@ std::string key_of(int what, const Parts&... parts) {
 
 /// Each change of copies moves the generation on, but for what it says on the way.
 std::string name_of(const pb::CopiesChange& c) {
+  if (c.what() == pb::CopiesChange::HAND_OVER)
+    return key_of(static_cast<int>(c.what()), c.vm(), c.vm_generation());
   if (c.has_verified())
     return key_of(static_cast<int>(c.what()), c.verified().id(), c.verified().copies_size());
   return key_of(static_cast<int>(c.what()), c.vm(), c.disk(), c.generation(), c.copy());

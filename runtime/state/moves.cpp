@@ -212,6 +212,7 @@ bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& 
 
 /// The guest goes on where it is. `for_good`: another try would end in the same way.
 void fail_try(const at_work& w, pb::Vm vm, const reason& why, bool for_good) {
+  remember_trace(vm, vm.move_to());
   const bool is_last = end_try(vm) || for_good;
   auto& moving = *vm.mutable_moving();
   if (!is_last) {
@@ -253,6 +254,7 @@ void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
   } else if (!begin(w, request, next, answer)) {
     return;
   }
+  if (moves_live(*old) && next.move_to() != old->move_to()) remember_trace(next, old->move_to());
   if (is_leaving(next) != is_leaving(*old) || next.restarts() != old->restarts())
     next.set_generation(old->generation() + 1);
   w.vms_and_nodes.put_vm(std::move(next));

@@ -81,14 +81,14 @@ void remember_file(pb::Vm& vm, std::string id) {
   files.Add(std::move(id));
 }
 
+}  // namespace
+
 void remember_trace(pb::Vm& vm, std::uint64_t node) {
   auto& traces = *vm.mutable_traces();
   if (contains(traces, node)) return;
   if (static_cast<std::size_t>(traces.size()) >= traces_max) traces.erase(traces.begin());
   traces.Add(node);
 }
-
-}  // namespace
 
 bool has_disk(const pb::VmSpec& spec) noexcept {
   return disk_bytes_of(spec) != 0 || !spec.qemu().disk_image().empty();

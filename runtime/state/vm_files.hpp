@@ -66,6 +66,9 @@ void settle(pb::Vm& vm);
 /// on the disk is where its copies are, or lost, and no node makes a new one.
 void note_formats(pb::Vm& vm, std::string_view image_format, bool runs);
 
+/// That node may keep a folder of it.
+void remember_trace(pb::Vm& vm, std::uint64_t node);
+
 /// The VM is about to lose its node, which keeps the files. `untouched`: it never opened the disks.
 void leave_files(pb::Vm& vm, bool untouched);
 

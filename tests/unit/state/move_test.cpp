@@ -162,6 +162,7 @@ TEST_F(live_move, is_tried_three_times_and_then_the_vm_stays) {
   try_fails();
   EXPECT_EQ(web().move_to(), 0U);
   EXPECT_EQ(web().moved().outcome(), pb::Moved::FAILED);
+  EXPECT_THAT(web().traces(), ::testing::ElementsAre(2)) << "its folder there goes with it";
   EXPECT_EQ(last_event(), "stays on node 1 after 3 tries to move it live to node 2: broken pipe");
   EXPECT_EQ(taken_on(2), 0U);
 }
