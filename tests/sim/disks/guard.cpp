@@ -202,7 +202,8 @@ void guard::carry_out(const copies::action& a) {
     case kind::hang_up:
       for (const auto& s : core_->standings())
         if (s.node == a.copy)
-          world_.note("host %d: hangs up on %d: %s", int(host_.id.value()), int(a.copy.value()), s.why.c_str());
+          world_.note("host %d: hangs up on %d: %s", int(host_.id.value()), int(a.copy.value()),
+                      s.why.c_str());
       if (const auto it = links_.find(a.copy); it != links_.end()) {
         it->second->is_open = false;
         links_.erase(it);

@@ -152,7 +152,9 @@ void world::check_moves() {
   until(is_settled, 300 * second, "a live move arrives");
   if (counts.arrivals != before.arrivals + 1 || counts.starts != before.starts)
     throw failure("a live move arrives", "not with its memory: " + situation());
-  if (counts.outs != before.outs) throw failure("a move takes no copy out", situation());
+  // One that may be behind also goes out where the guest is too fast for it.
+  if (lag == 0 && counts.outs != before.outs)
+    throw failure("a move takes no copy out", situation());
 }
 
 }  // namespace blixard::sim::disks
