@@ -95,7 +95,7 @@ class Copies(Case):
         vm = cluster.ok("vm", "show", "db")
         done = self.done(cluster, "db")
         to = ({1, 2, 3} - set(self.good(cluster, "db"))).pop()
-        cluster.ok("vm", "move", "db", "--to", str(to))
+        cluster.ok("vm", "move", "db", "--to", str(to), "--cold")
         eventually(
             lambda: f"it runs there: {cluster.ok('vm', 'show', 'db')}",
             lambda: (now := cluster.ok("vm", "show", "db"))["node"] == to
@@ -191,7 +191,7 @@ class Copies(Case):
             n for n in self.good(cluster, "db") if n != cluster.ok("vm", "show", "db")["node"]
         )
         done = self.writes(cluster, "db", self.done(cluster, "db") + 5)
-        cluster.ok("vm", "move", "db", "--to", str(other))
+        cluster.ok("vm", "move", "db", "--to", str(other), "--cold")
         found = self.finds(cluster, "db", done)  # a move loses nothing
         self.assertEqual(cluster.ok("vm", "show", "db")["node"], other)
         self.has_copies(cluster, "db", 2)

@@ -81,7 +81,7 @@ class FirstBoot(Case):
             int(self.types(cluster, "grep MemTotal /proc/meminfo").split()[1]), memory + 80_000
         )
         self.assertEqual(self.finds(cluster)[0], about)
-        was_on = cluster.ok("vm", "move", "web")["node"]
+        was_on = cluster.ok("vm", "move", "web", "--cold")["node"]
 
         def runs_elsewhere():
             vm = cluster.ok("vm", "show", "web")

@@ -173,7 +173,7 @@ class Network(Case):
         with self.subTest("from another host, with the same address"):
             home = cluster.ok("vm", "show", "db")["node"]
             there = next(n for n in cluster if n.number not in (home, 1))
-            cluster.ok("vm", "move", "db", "--to", str(there.number))
+            cluster.ok("vm", "move", "db", "--to", str(there.number), "--cold")
             eventually("it has moved",
                        lambda: cluster.ok("vm", "show", "db")["node"] == there.number)
             comes_up(first, db)

@@ -237,6 +237,9 @@ TEST(copies_rest, closes_the_disks_once_the_guest_stands_still) {
   ASSERT_TRUE(r.wants(change::close));
   r.decide([](decision& d) { d.open = false; });
   EXPECT_TRUE(r->is_finished());
+  r->lost(there, "the target of a move has taken it", r.now());
+  EXPECT_THAT(r.look(kind::write_stamp), ::testing::IsEmpty());
+  EXPECT_FALSE(r->wanted());
 }
 
 // Somebody pauses a VM whose guest stands still: QEMU flushes, and hears nothing until that is
