@@ -51,6 +51,7 @@ invocation list_of(const completion& wanted) {
       std::string{wanted.group}, "list",   "--limit", "1000", "--after",
       std::move(before),         "--stale"};
   auto out = parse_command(words);
+  if (!out) out = parse_command(std::array{words[0], words[1], words.back()});  // it has no pages
   CHECK(out.has_value());
   return *std::move(out);
 }
