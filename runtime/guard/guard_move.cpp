@@ -92,6 +92,7 @@ void guard_move::take_locks(std::vector<unique_fd> locks) {
 }
 
 void guard_move::decide(const copies::whereabouts& vm, std::uint64_t now_ms) {
+  refused_ = refused_ && vm.generation <= state_.move_try;
   source_.decide(vm, now_ms);
   if (target_) target_->decide(vm, now_ms);
 }

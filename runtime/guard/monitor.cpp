@@ -62,6 +62,22 @@ void guard_monitor::let_go(cause why) {
   }
   // After a stream that failed QEMU lets the guest go on by itself.
   if (why == cause::memory && !stands_) say("stop");
+  if (!is_only_paused()) return;
+  if (std::exchange(stands_, false) || why == cause::memory) take_back_paused();
+}
+
+bool guard_monitor::is_only_paused() const noexcept {
+  return held_.count() == 1 && held_.test(static_cast<std::size_t>(cause::person));
+}
+
+/// QEMU has let go of the disks of a guest whose memory has gone, and sends it no second time. Only
+/// `cont` undoes that, so a paused guest runs for an instant.
+void guard_monitor::take_back_paused() {
+  ask("query-status", {}, -1, [this](const auto& answer) {
+    if (!answer || json_text(*answer, "status") != "postmigrate" || !is_only_paused()) return;
+    say("cont");
+    say("stop");
+  });
 }
 
 void guard_monitor::hear(const qmp_message& m) {

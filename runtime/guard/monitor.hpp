@@ -41,8 +41,8 @@ class guard_monitor {
   void begins_held() noexcept { held_.set(static_cast<std::size_t>(cause::copies)); }
   /// Its memory is on its way: whatever else lets go, the guest is not told to go on.
   void keep_for_memory() noexcept { held_.set(static_cast<std::size_t>(cause::memory)); }
-  /// It stands still for that until nothing holds it, and hold() need not tell QEMU: that would
-  /// flush disks whose relay is closed, and wait for ever.
+  /// It stands still for that until at most a person holds it, and hold() need not tell QEMU: that
+  /// would flush disks whose relay is closed, and wait for ever.
   void stands_for_memory() noexcept {
     keep_for_memory();
     stands_ = true;
@@ -71,6 +71,8 @@ class guard_monitor {
 
   void say(std::string_view command, std::uint64_t id = 1);
   void hear(const qmp_message& m);
+  [[nodiscard]] bool is_only_paused() const noexcept;
+  void take_back_paused();
 
   unique_fd fd_;
   qmp_parser parser_;

@@ -112,9 +112,9 @@ class moving_guard : public ::testing::Test {
   }
   void answer(const nlohmann::json& command, std::vector<std::string>& heard) {
     const auto name = command.at("execute").get<std::string>();
-    if (name != "query-migrate") heard.push_back(name);
+    if (!name.starts_with("query-")) heard.push_back(name);
     arguments_[name] = command.value("arguments", nlohmann::json{});
-    say({{"id", command.at("id")}, {"return", {{"ram", figures_}}}});
+    say({{"id", command.at("id")}, {"return", {{"ram", figures_}, {"status", "postmigrate"}}}});
   }
   void say(const nlohmann::json& message) {
     const auto line = message.dump() + "\n";
@@ -168,6 +168,15 @@ TEST_F(moving_guard, nothing_but_the_cluster_lets_a_guest_go_on_whose_memory_has
   EXPECT_EQ(state_.wish, "");
 }
 
+TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_can_move) {
+  start("tcg");
+  qemu_.hold(guard_monitor::cause::person);
+  (void)leave();
+  (void)qemu_says("completed");
+  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
+  EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
+}
+
 TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_the_end) {
   start("kvm");
   (void)leave();
@@ -212,8 +221,9 @@ TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
   EXPECT_THAT(commands(), Contains("migrate-incoming"));
   qemu_.let_go(guard_monitor::cause::person);
   EXPECT_THAT(qemu_says("completed"), IsEmpty());
+  EXPECT_THAT(after(30), IsEmpty());
   decide({.generation = the_try + 1, .node = node_id{1}, .to = {}, .came_with = the_try});
-  EXPECT_THAT(after(30), ElementsAre("cont"));
+  EXPECT_THAT(commands(), ElementsAre("cont"));
   EXPECT_EQ(state_.still_ms, 30U);
   EXPECT_FALSE(state_.is_arriving);
 }
