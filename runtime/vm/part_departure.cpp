@@ -6,6 +6,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/vm_copies.hpp"
+#include "runtime/copies/entries.hpp"
 #include "runtime/copies/mover.hpp"
 #include "runtime/guard/console.hpp"
 #include "runtime/words/text.hpp"
@@ -37,6 +38,8 @@ void vm_departure::settle() {
   if (step_ == step::waits && is_due && vm_.is_up() && qemu_.is_ready() && !vm_.state.halted &&
       !vm_.state.is_leaving && !is_busy_())
     describe_machine_now();
+  else if (step_ == step::waits && vm_.now_ms >= due_ms_ + busy_for_ms)
+    fail(pb::Why::MEMORY_NOT_SENT, "a snapshot or a change of its disks does not end");
   else if (step_ == step::offers_later && is_due)
     offer();
   if (step_ == step::told && vm_.state.move_try == *try_ && vm_.state.wants_digest &&
@@ -72,8 +75,8 @@ void vm_departure::ended() {
 }
 
 std::optional<std::uint64_t> vm_departure::deadline() const {
-  const bool waits = step_ == step::offers_later || (step_ == step::waits && due_ms_ > vm_.now_ms);
-  return waits ? std::optional{due_ms_} : std::nullopt;
+  if (step_ == step::waits) return due_ms_ + (due_ms_ > vm_.now_ms ? 0 : busy_for_ms);
+  return step_ == step::offers_later ? std::optional{due_ms_} : std::nullopt;
 }
 
 void vm_departure::fail(pb::Why::Code code, const std::string& said) {
@@ -161,10 +164,19 @@ void vm_departure::ask_digest() {
       });
 }
 
+words::reason vm_departure::failure() const {
+  const auto& state = vm_.state;
+  if (state.move_try != *try_ || !state.move_failure) return failure_;
+  return copies::why_of({.generation = *try_,
+                         .why = static_cast<copies::move_failure::cause>(*state.move_failure),
+                         .to = to_,
+                         .said = as_one_line(state.move_said)});
+}
+
 void vm_departure::heard(const guard_state& before) {
   const auto& state = vm_.state;
-  if (state.move_failure && !before.move_failure)
-    vm_.log("warn", "its memory has not moved: " + state.move_said);
+  if (try_ && state.move_failure && !before.move_failure)
+    vm_.log("warn", "its memory has not moved: " + words::say(failure()));
   if (!try_ || state.move_try != *try_ || !state.is_leaving) return;
   const bool is_whole = state.memory.is == memory_state::step::whole;
   if (!is_whole && vm_.now_ms < shown_ms_ + progress_every_ms) return;
@@ -178,13 +190,7 @@ void vm_departure::describe(pb::VmReport_One& report) const {
   report.set_live(stays.code() == pb::Why::NOTHING);
   if (!report.live()) *report.mutable_not_live() = std::move(stays);
   if (!try_) return;
-  auto failed = failure_;
-  if (vm_.state.move_try == *try_ && vm_.state.move_failure)
-    failed =
-        copies::why_of({.generation = *try_,
-                        .why = static_cast<copies::move_failure::cause>(*vm_.state.move_failure),
-                        .to = to_,
-                        .said = as_one_line(vm_.state.move_said)});
+  auto failed = failure();
   if (shown_.total_bytes == 0 && failed.code() == pb::Why::NOTHING) return;
   auto& move = *report.mutable_move();
   move.Clear();  // of its own arrival

@@ -27,6 +27,7 @@ namespace blixard::vm {
 class vm_departure final : public vm_part {
  public:
   static constexpr std::uint64_t after_failure_ms = 2'000;  // for each one of this move
+  static constexpr std::uint64_t busy_for_ms = 600'000;     // it waits so long for a snapshot
   static constexpr std::uint64_t offer_again_ms = 20;       // doubled each time
   static constexpr std::uint64_t offer_for_ms = 10'000;     // to a node that is not ready yet
   static constexpr std::uint64_t progress_every_ms = 1'000;
@@ -50,6 +51,8 @@ class vm_departure final : public vm_part {
   void offered(const memory_answer& answer, const unique_fd& stream);
   void ask_digest();
   void ask(const move_question& question, std::function<void(memory_answer, unique_fd)> then);
+  /// Of this try, here or in its guard; no code: there is none.
+  [[nodiscard]] words::reason failure() const;
   void fail(pb::Why::Code code, const std::string& said);
 
   guard_line& guard_;

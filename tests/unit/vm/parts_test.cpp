@@ -4,6 +4,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/qmp.hpp"
+#include "runtime/vm/part_departure.hpp"
 #include "runtime/vm/part_disks.hpp"
 #include "runtime/vm/part_guest.hpp"
 #include "runtime/vm/part_health.hpp"
@@ -122,6 +123,25 @@ TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_tim
   EXPECT_EQ(around_.reports.size(), report_budget::at_once + 1);
   EXPECT_EQ(around_.reports.back().phase(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
   EXPECT_FALSE(reports.deadline());
+}
+
+TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
+  vm_departure departure{vm_, guard_, qemu_, [] { return true; }};
+  change().set_node(1);
+  change().set_move_to(2);
+  change().mutable_moving()->set_live(true);
+  const auto failure_after = [&](std::uint64_t ms) {
+    vm_.now_ms += ms;
+    departure.settle();
+    pb::VmReport_One report;
+    departure.describe(report);
+    return report.move().failed().code();
+  };
+  EXPECT_EQ(failure_after(0), pb::Why::NOTHING);
+  EXPECT_EQ(departure.deadline(), vm_.now_ms + vm_departure::busy_for_ms);
+  EXPECT_EQ(failure_after(vm_departure::busy_for_ms - 1), pb::Why::NOTHING);
+  EXPECT_EQ(failure_after(1), pb::Why::MEMORY_NOT_SENT);
+  EXPECT_EQ(told(), "");
 }
 
 /// A guest whose agent answers at once.
