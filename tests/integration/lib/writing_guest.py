@@ -70,6 +70,15 @@ def _cpio(files):
     return out
 
 
+def with_agent():
+    """Makes the default guest with qemu-guest-agent, beside the usual one: what `vm create` needs to boot it."""
+    usual = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, capture_output=True, text=True).stdout
+    made = pathlib.Path(usual.strip() + "-agent")
+    subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL,
+                   env={**os.environ, "BLIXARD_GUEST_DIR": str(made)})
+    return "--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img")
+
+
 def flags(folder, files=None):
     """Makes the guest in that folder: what `vm create` needs to boot it. `files`: by their names, instead
     of the one that writes records; "writer" is what its shell reads first."""

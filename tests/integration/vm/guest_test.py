@@ -13,6 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
+import writing_guest  # noqa: E402
 from api import Api, misfits, trusting  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
@@ -26,9 +27,7 @@ exec qemu-system-x86_64 "$@"
 
 def setUpModule():
     lan.need(*hosts.TOOLS)
-    made = pathlib.Path(lan.sh(ROOT / "scripts/guest", "--print").strip() + "-agent")
-    lan.sh("env", f"BLIXARD_GUEST_DIR={made}", ROOT / "scripts/guest", "--agent")
-    Guest.boots = ("--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img"))
+    Guest.boots = writing_guest.with_agent()
     hosts.enter()
 
 

@@ -23,7 +23,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import hosts  # noqa: E402
 import lan  # noqa: E402
 import writing_guest  # noqa: E402
-from harness import Case, eventually, is_alive, main, start_ticks  # noqa: E402
+from harness import Case, eventually, is_alive, main, run, start_ticks  # noqa: E402
 from power import Power  # noqa: E402
 from vm_watch import VmWatch  # noqa: E402
 from writing_guest import Caller  # noqa: E402
@@ -63,6 +63,8 @@ SUITE = (
 
 
 def setUpModule():
+    lan.need(*hosts.TOOLS)
+    Machines.guest = writing_guest.with_agent()  # which may need the outside
     hosts.enter()
 
 
@@ -93,6 +95,17 @@ class Moves(Case):
         moved = self.move(to, *flags)
         self.assertEqual((moved["outcome"], moved["to"], moved["reason"]), ("arrived", to, ""))
         return moved
+
+    def await_step(self, step, source, target):
+        ends = time.monotonic() + SETTLED_SECONDS
+        has_begun = False
+        while time.monotonic() < ends:
+            here, there = self.guard_on(source), self.guard_on(target)
+            if STEPS[step](here, there) or (there and not there["is_arriving"]) or (has_begun and not there):
+                return
+            has_begun = has_begun or bool(there)
+            time.sleep(0.002)
+        self.fail(f"the move does not come to the step '{step}'")
 
     def is_up(self, phase="running"):
         eventually(lambda: f"it is {phase}: {self.vm()}", lambda: self.vm()["phase"] == phase, SETTLED_SECONDS)
@@ -171,17 +184,6 @@ class Storm(Moves):
 
     # --- faults
 
-    def await_step(self, step, source, target):
-        ends = time.monotonic() + SETTLED_SECONDS
-        has_begun = False
-        while time.monotonic() < ends:
-            here, there = self.guard_on(source), self.guard_on(target)
-            if STEPS[step](here, there) or (there and not there["is_arriving"]) or (has_begun and not there):
-                return
-            has_begun = has_begun or bool(there)
-            time.sleep(0.002)
-        self.fail(f"the move does not come to the step '{step}'")
-
     def strike(self, fault, source, target, leader):
         """Returns whether the guest may have lost its memory by it."""
         whose, _, part = fault.who.partition("'s ")
@@ -244,13 +246,14 @@ class Storm(Moves):
 
 
 class Machines(Moves):
-    """Without TLS and networks. Their guests have no time to boot, and need none."""
+    """Without TLS and networks."""
+
+    guest = ()
 
     def start(self, *flags):
         self.nodes = self.cluster(2, "--backend", "qemu", "--network", "off", "--memory", "8G")
         eventually("the cluster moves live", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
-        guest = writing_guest.flags(self.folder)[:4]
-        self.id = self.nodes.ok("vm", "create", "web", *guest, *flags)["id"]
+        self.id = self.nodes.ok("vm", "create", "web", *self.guest, *flags)["id"]
         self.is_up()
         source = self.vm()["node"]
         return source, 3 - source
@@ -276,18 +279,35 @@ class Machines(Moves):
         self.arrives(source)
         self.assertIsNone(self.vm()["runs_as"])
 
-    def test_a_guest_without_disks_moves_and_one_that_is_told_to_stay_goes_on(self):
-        source, target = self.start("--memory", "160M")
+    def in_guest(self, script):
+        code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "exec", "web", "--", "sh", "-c", script)
+        self.assertEqual(code, 0, err)
+        return out
+
+    def test_a_guest_without_disks_stays_well_is_told_the_time_and_can_be_told_to_stay(self):
+        source, target = self.start("--memory", "160M", "--health", "agent", "--health-interval", "1")
+        eventually("it is well", lambda: self.vm()["health"]["state"] == "well", SETTLED_SECONDS)
+        well = self.vm()["health"]
+        self.in_guest("mkdir -p /sbin; ln -sf /bin/busybox /sbin/hwclock; date -s 2001-01-01")
+        self.assertTrue(self.arrives(target, "--verify")["verified"])
+        eventually("its clock is set", lambda: abs(int(self.in_guest("date +%s")) - time.time()) < 3600)
+        self.assertEqual(self.vm()["health"], well)
+        lines = run("ctl", "--connect", self.nodes[0].address, "vm", "logs", "web")[1]
+        self.assertRegex(lines, rf"(?s)node {source}.*comes from another node with its memory")
+
+        self.nodes.ok("vm", "pause", "web")
+        self.is_up("paused")
         pid = self.vm()["pid"]
-        self.nodes.ok("vm", "move", "web", "--to", str(target), "--verify")
-        self.nodes.ctl("vm", "move", "web", "--abort")
-        vm = eventually("it is one or the other", lambda: (lambda v: v["move"] is None and v)(self.vm()))
-        self.assertEqual(vm["pid"] == pid, vm["node"] == source)
-        eventually("the other QEMU ends", lambda: not self.guard_on(3 - vm["node"]))
-        eventually("its guest runs", lambda: not self.guard_on(vm["node"])["halted"])
-        moved = self.arrives(3 - vm["node"], "--verify")
-        self.assertTrue(moved["verified"])
-        self.assertEqual(self.vm()["crashes"], 0)
+        self.nodes.ok("vm", "move", "web", "--to", str(source), "--verify")
+        self.await_step("memory is whole", target, source)
+        self.nodes.ctl("vm", "move", "web", "--abort")  # while the memory is compared, or too late
+        vm = eventually("the move ends", lambda: (lambda v: v["move"] is None and v)(self.vm()))
+        self.assertEqual(vm["pid"] == pid, vm["node"] == target)
+        print("it has stayed" if vm["pid"] == pid else "it has left", file=sys.stderr)
+        self.arrives(3 - vm["node"])
+        self.nodes.ok("vm", "resume", "web")
+        self.is_up()
+        self.assertEqual((self.in_guest("ls /sbin/hwclock"), self.vm()["crashes"]), ("/sbin/hwclock\n", 0))
 
 
 if __name__ == "__main__":
