@@ -13,7 +13,7 @@ blixard_library(state
     "trash.cpp undelete.cpp verify.cpp"
     "health.cpp vm_reports.cpp vm_set.cpp"
     "command_events.cpp event_record.cpp event_table.cpp events.cpp"
-    "drains.cpp mobility.cpp task_list.cpp tasks.cpp"
+    "drains.cpp mobility.cpp restores.cpp task_list.cpp tasks.cpp"
     "backup_view.cpp cover_table.cpp policies.cpp policy_answers.cpp policy_runs.cpp
      policy_sweep.cpp policy_view.cpp"
     "cluster_plan.cpp forecast.cpp rehearsal.cpp start_after.cpp survey.cpp"

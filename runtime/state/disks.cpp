@@ -15,6 +15,7 @@
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/restores.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -147,7 +148,7 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
-  if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer)) return;
+  if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer)) return;
   if (found->doubted() && (!vm->disks().empty() || !rests(*vm)))
     return refuse(answer, errc::invalid_state,
                   worded("the newest copy of " + disk_label(request.name()) +

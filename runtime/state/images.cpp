@@ -16,6 +16,7 @@
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/restores.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
@@ -535,6 +536,10 @@ const noun& image_noun() {
                     run<&c::image_files, &image_commands::files>},
                    {c::kImageDeleteFieldNumber, 1, proposer::client, room::not_needed,
                     needs::image_delete, run<&c::image_delete, &image_commands::remove>},
+                   {c::kBackupReturnFieldNumber, restores_level, proposer::node, room::asked,
+                    needs_to_return, run<&c::backup_return, return_backup>},
+                   {c::kBackupTestedFieldNumber, restores_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::backup_tested, hear_of_test>},
                    {c::kSnapshotRestoreFieldNumber, 1, proposer::client, room::not_needed,
                     needs::its_operator, run<&c::snapshot_restore, &image_commands::restore>}},
       .queries = {{.field = q::kImageShowFieldNumber,

@@ -315,6 +315,12 @@ void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
   if (job.has_snapshot())
     return j.takes(pb::ROLE_OPERATOR, tenant_or_default(job.snapshot().tenant()),
                    job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
+  if (const auto& back = job.restore(); job.has_restore()) {
+    j.takes(pb::ROLE_OPERATOR, tenant_or_default(back.tenant()),
+            back.has_test() ? "`backup test`" : "`backup restore`");
+    if (back.has_from()) j.takes(pb::ROLE_ADMIN, everywhere, "--from");
+    return;
+  }
   const auto& image = job.image();
   adds_image(image.tenant().empty() ? everywhere : image.tenant(), j);
   if (!image.path().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "`image add --on-node`");

@@ -581,7 +581,7 @@ bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spe
 }
 
 void adopt_addresses(const at_work& w, pb::Vm& vm) {
-  if (!vm.nics().empty() || vm.spec().backend() == pb::BACKEND_PROCESS) return;
+  if (!vm.nics().empty() || vm.has_test() || vm.spec().backend() == pb::BACKEND_PROCESS) return;
   pb::Answer ignored;
   if (!give_addresses(w, vm, ignored)) vm.clear_nics();
 }

@@ -12,6 +12,7 @@
 #include "runtime/state/events.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/restores.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/words/tasks.hpp"
 
@@ -47,6 +48,7 @@ pb::Begun begun_now(const at_work& w) {
 void end_job(const at_work& w, const pb::Task& task, reason::Code how, const reason& cause = {}) {
   task_rows(w).erase(task.key());
   note_task(w, task, how, cause);
+  if (task.kind() == pb::Task::BACKUP_TEST) clear_test(w, task);
 }
 
 /// Of whatever kind; nothing: none with that id is running.
@@ -98,7 +100,7 @@ void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
 
 void begin_job(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
   const auto& wanted = request.task();
-  if (wanted.kind() < pb::Task::IMAGE || wanted.kind() > pb::Task::CLUSTER_BACKUP)
+  if (wanted.kind() < pb::Task::IMAGE || wanted.kind() > pb::Task::BACKUP_TEST)
     return refuse(answer, errc::invalid_argument, "this kind of task is no job of a node");
   if (why_gone(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() != reason::NOTHING)
     return refuse(answer, errc::conflict,

@@ -12,6 +12,7 @@
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/restores.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
@@ -137,7 +138,10 @@ void name_files_of(const at_work& w, const pb::VmCreate& create, pb::Vm& vm) {
 
 bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming, pb::Vm& vm,
              pb::Answer& answer) {
-  const bool returns = w.level() >= restored_level && create.has_restored();
+  const bool is_test = w.level() >= restores_level && create.restored().has_test();
+  if (is_test && !is_of_running_test(w, create, answer)) return false;
+  if (is_test) *vm.mutable_test() = create.restored().test();
+  const bool returns = w.level() >= restored_level && create.has_restored() && !is_test;
   const returning_vm former{w, create.restored()};
   pb::VmSpec& spec = *vm.mutable_spec();
   spec = create.spec();
@@ -177,7 +181,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (!w.tables.has_room(spec.ByteSizeLong(), answer) ||
       !all_admit(w, {spec.tenant(), 1, needs_of(spec)}, answer))
     return false;
-  if (w.level() != 0 && !give_addresses(w, vm, answer)) return false;
+  if (w.level() != 0 && !is_test && !give_addresses(w, vm, answer)) return false;
   vm.set_desired(spec.desired());
   vm.set_generation(1);
   vm.set_created_index(w.applied.value());

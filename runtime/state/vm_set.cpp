@@ -34,6 +34,7 @@
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/restores.hpp"
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -289,6 +290,7 @@ bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answ
     return false;
   };
   if (old.desired() == pb::DESIRED_DELETED) return no("is being deleted", {});
+  if (!is_no_test(old, answer)) return false;
   if (const auto field = fixed_field(request, level())) {
     refuse(answer, errc::invalid_argument,
            "field " + std::to_string(*field) + " of a VM's spec stays as it is");

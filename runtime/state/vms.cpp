@@ -372,11 +372,11 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   next.set_desired(pb::DESIRED_DELETED);
   next.set_force_stop(force);
   if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());
-  if (attached_stay)
+  if (attached_stay && !vm->has_test())
     for (auto& disk : *next.mutable_disks())
       disk.set_leaving(!disk.name().empty() && !is_still_an_image(disk));
   if (how.now()) next.clear_trashing();
-  if (!is_deleting(*vm)) decide_trashing(*this, how, next);
+  if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
   enter(next, now(), pb::PHASE_DELETING);
   clear_verdict(next);
   if (level() != 0) clear_why(next);

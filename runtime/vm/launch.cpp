@@ -235,6 +235,14 @@ void note_run(launch_plan& plan, const machine_shape& shape) {
   plan.started_index = shape.run.started_index;
 }
 
+/// The guest of a test looks for the cards and disks of the VM that the backup was taken of.
+void look_like_original(qemu_request& r, const pb::Vm& vm) {
+  for (const auto& mac : vm.test().macs()) r.loose_cards.push_back(hex_of(mac, ":"));
+  const auto added = "-" + vm.spec().name();
+  for (auto& disk : r.disks)
+    if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -286,6 +294,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);
+  if (vm.has_test()) look_like_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;
   if (context.incoming != nullptr)

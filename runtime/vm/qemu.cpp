@@ -172,6 +172,14 @@ void add_taps(arguments& argv, const qemu_request& r, bool microvm) {
   }
 }
 
+/// The guest finds card, address and link, and nobody there.
+void add_loose_cards(arguments& argv, const qemu_request& r, bool microvm) {
+  for (const auto& address : r.loose_cards)
+    argv.insert(argv.end(),
+                {"-device", std::string{microvm ? "virtio-net-device" : "virtio-net-pci"} +
+                                ",mac=" + address});
+}
+
 /// For a guest that has one. Behind disks and links, so that no other device changes its place.
 void add_agent(arguments& argv, bool microvm) {
   argv.insert(argv.end(),
@@ -312,6 +320,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_disks(argv, r, microvm);
   if (r.user_network || !r.ports.empty()) add_network(argv, r.ports, microvm);
   add_taps(argv, r, microvm);
+  add_loose_cards(argv, r, microvm);
   add_agent(argv, microvm);
   add_balloon(argv, microvm);
   // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On

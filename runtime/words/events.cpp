@@ -107,6 +107,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TRY_FAILED, {"vm.move_retried"}},
     {reason::CHANGED, {"vm.set"}},
     {reason::GOES_BACK, {"snapshot.restore"}},
+    {reason::CAME_FROM_BACKUP, {"vm.restored"}},
     {reason::UNDELETED, {"vm.undelete"}},
     {reason::TRASH_DELETED, {"trash.delete"}},
     {reason::TRASH_EXPIRED, {"trash.expired"}},

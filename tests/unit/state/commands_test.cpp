@@ -50,6 +50,8 @@ constexpr std::array storing{
     R"(disk_create { name: "data" bytes: 1048576 })",
     R"(image_add { node: 1 image { name: "new" files {
          hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" } } })",
+    R"(backup_return { task: 3 create { spec { name: "back" } } image { files {
+         hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1048576 format: "qcow2" } } })",
     R"(network_create { name: "new" subnet: "10.88.0.0/24" })",
     R"(network_set { network { name: "default" dns: "10.1.1.1" } fields: 4 })",
     R"(policy_create { policy { name: "new" action: STOP zone: "UTC" } })",
@@ -64,6 +66,8 @@ TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there
   pb::Command raise;
   raise.mutable_cluster_level()->set_level(testing::tested_level());
   f.run(raise);
+  f.run(testing::from_text<pb::Command>(
+      "task_begin { task { kind: RESTORE tenant: 'default' node: 1 incarnation: 1 } }"));
   f.create("old");
   f.run(testing::from_text<pb::Command>(
       "policy_create { policy { name: 'old' action: STOP zone: 'UTC' } }"));

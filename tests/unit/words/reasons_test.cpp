@@ -359,6 +359,27 @@ TEST(words, about_policies_say_what_was_done_and_what_comes_next) {
   for (const auto& [why, text] : about_policies()) EXPECT_EQ(say(why), text);
 }
 
+std::vector<std::pair<reason, std::string>> about_restores() {
+  constexpr std::uint64_t taken = 1'798'250'407'000;
+  return {{because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
+           "the backup of 2026-12-26 02:00:07Z has passed its test: the guest's agent answered"},
+          {because(make(reason::BACKUP_TEST_FAILED, {0}), said("so")),
+           "its backup has failed its test: so"},
+          {because(make(reason::BACKUP_NOT_TESTED, {0}), said("so")),
+           "its backup could not be tested: so"},
+          {make(reason::AGENT_ANSWERED), "the guest's agent answered"},
+          {make(reason::TEXT_APPEARED, {}, {"up\x1b"}), "'up\\x1b' appeared on the console"},
+          {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
+           "no agent answered and 'login:' did not appear on the console within 600 s"},
+          {because(make(reason::ENDED_IN_TEST), said("so")), "the VM did not come up: so"},
+          {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
+           "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
+}
+
+TEST(words, about_restores_say_which_backup_and_what_came_of_it) {
+  for (const auto& [why, text] : about_restores()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
@@ -373,6 +394,7 @@ TEST(words, there_are_some_for_every_code) {
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
+  for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
