@@ -72,6 +72,11 @@ bool describe_job(const pb::Query& q, pb::Event& note) {
     note.mutable_why()->add_names(words::bounded(job.snapshot().vm(), noted_name_max_bytes));
     return true;
   }
+  if (job.has_restore()) {
+    about("vm", tenant_or_default(job.restore().tenant()), job.restore().vm());
+    note.mutable_why()->set_n(0, pb::Command::kVmCreate);
+    return true;
+  }
   if (job.has_image()) return about("image", job.image().tenant(), job.image().name());
   const auto& purpose = q.upload().purpose();
   return q.upload().has_purpose() && about("image", purpose.tenant(), purpose.name());

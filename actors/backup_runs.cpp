@@ -47,6 +47,11 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_fac
 
 }  // namespace
 
+void tell_targets(const state::machine& machine, const shared_facts& facts) {
+  if (facts.backup_service != nullptr)
+    facts.backup_service->set_targets(machine.policies().targets());
+}
+
 void follow_runs(const state::machine& machine, const shared_facts& facts, state::hash128& told) {
   auto* service = facts.backup_service;
   if (service == nullptr || facts.witness) return;
@@ -76,6 +81,7 @@ void follow_runs(const state::machine& machine, const shared_facts& facts, state
 pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts,
                          const pb::Query& q) {
   const auto& errand = q.store_errand();
+  if (!errand.again()) tell_targets(machine, facts);
   blixard::backups::errand_facts known;
   known.sees = [asker = machine.rights_of(q.who())](std::string_view tenant) {
     return asker.sees(tenant.empty() ? state::everywhere : tenant);

@@ -16,4 +16,7 @@ void follow_runs(const state::machine& machine, const shared_facts& facts, state
 [[nodiscard]] pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts,
                                        const pb::Query& q);
 
+/// Before work for a client, who may have given a target its secrets since the last tick.
+void tell_targets(const state::machine& machine, const shared_facts& facts);
+
 }  // namespace blixard::actors

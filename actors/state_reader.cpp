@@ -608,6 +608,7 @@ void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
 /// What is about files of images.
 void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
   if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
+  if (q.job_start().has_restore()) tell_targets(machine_, facts_);
   post(to_.images, local_query{from, with_own_memory(frame)});
 }
 

@@ -345,7 +345,8 @@ start_result<void> node::start_vms() {
     images_->make_disks(std::move(disks), std::move(tell));
   };
   const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
-  images_ = make_stock(config_, tls_, links_, snapshot, options.on_log);
+  const auto targets = [this] { return backups_->targets(); };
+  images_ = make_stock(config_, tls_, links_, snapshot, targets, options.on_log);
   facts_.tasks = &images_->tasks();
   backups_ = make_backup_service(config_, links_, facts_, *images_, options.on_log);
   facts_.backup_service = backups_.get();

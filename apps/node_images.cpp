@@ -11,7 +11,7 @@ namespace blixard::apps {
 
 std::unique_ptr<images::stock> make_stock(
     const node_config& config, const tls_ptr& tls, const actors::links& to,
-    images::snapshot_fn snapshot,
+    images::snapshot_fn snapshot, images::targets_fn targets,
     std::function<void(const char* level, const std::string& line)> log) {
   const auto propose = [&to](pb::Command c, std::function<void(const pb::Answer&)> done) {
     caf::anon_send(
@@ -25,7 +25,8 @@ std::unique_ptr<images::stock> make_stock(
       .propose = propose,
       .look_up = [&to](const pb::Query& q, auto done) { actors::look_up(to, q, std::move(done)); },
       .snapshot = std::move(snapshot),
-      .log = std::move(log)});
+      .log = std::move(log),
+      .targets = std::move(targets)});
 }
 
 }  // namespace blixard::apps

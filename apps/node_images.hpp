@@ -15,7 +15,7 @@ namespace blixard::apps {
 /// `to` outlives it.
 [[nodiscard]] std::unique_ptr<images::stock> make_stock(
     const node_config& config, const tls_ptr& tls, const actors::links& to,
-    images::snapshot_fn snapshot,
+    images::snapshot_fn snapshot, images::targets_fn targets,
     std::function<void(const char* level, const std::string& line)> log);
 
 }  // namespace blixard::apps

@@ -27,6 +27,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
      "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore|vm undelete|"
      "backup restore"},
+    {"BackupTest", "job", "backup test"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
     {"Output", "guest_output", "vm exec"},

@@ -31,6 +31,10 @@ constexpr auto flags_of_terminals =
 constexpr auto flags_of_pages =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
 
+/// Where a file comes from that is not in the request.
+constexpr auto flags_of_other_sources =
+    std::to_array<std::string_view>({"--on-node", "--from", "--taken"});
+
 struct with_file {
   std::string_view command;
   route::kind is;
@@ -168,8 +172,8 @@ route route_of(const with_file& how) {
   for (const auto& a : r.spec->args)
     if (&a != &r.spec->args[r.file_at]) add(r, member_of(a));
   for (const auto& f : r.spec->flags)
-    if (f.kind != completes::file && f.name != "--on-node" && f.name != "--timeout" &&
-        !is_among(flags_of_terminals, f.name))
+    if (f.kind != completes::file && f.name != "--timeout" &&
+        !is_among(flags_of_other_sources, f.name) && !is_among(flags_of_terminals, f.name))
       add(r, member_of(f));
   if (!r.reads) add_members_of_the_api(r);
   return r;

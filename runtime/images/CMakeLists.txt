@@ -7,4 +7,5 @@ blixard_library(images
   TOGETHER
     "examine.cpp fetch.cpp files.cpp job_tasks.cpp jobs.cpp piece.cpp stock.cpp task_board.cpp
      unplaced.cpp"
-  LINK blixard_own_tasks blixard_vm blixard_client blixard_base blixard_messages blixard_proto OpenSSL::Crypto)
+    "boot_watch.cpp job_restore.cpp"
+  LINK blixard_backups blixard_own_tasks blixard_words blixard_vm blixard_client blixard_base blixard_messages blixard_proto OpenSSL::Crypto)

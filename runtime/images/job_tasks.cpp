@@ -35,6 +35,13 @@ pb::Task task_of(const pb::JobStart& wanted) {
     out.set_kind(take.name().empty() ? pb::Task::BACKUP : pb::Task::SNAPSHOT);
     return out;
   }
+  if (const auto& back = wanted.restore(); wanted.has_restore()) {
+    const auto& as = back.restore().name();
+    auto out =
+        image_task({}, std::string{tenant_or_default(back.tenant())}, as.empty() ? back.vm() : as);
+    out.set_kind(back.has_test() ? pb::Task::BACKUP_TEST : pb::Task::RESTORE);
+    return out;
+  }
   const auto& image = wanted.image();
   auto out = image_task(image.name(), image.tenant(), image.vm());
   if (!image.url().empty()) out.set_source(pb::Task::FROM_URL);
@@ -53,6 +60,7 @@ error without_url(error e, const std::string& url) {
 
 bool is_same_work(const pb::JobStart& a, const pb::JobStart& b) {
   return a.image().SerializeAsString() == b.image().SerializeAsString() &&
+         a.restore().SerializeAsString() == b.restore().SerializeAsString() &&
          a.snapshot().SerializeAsString() == b.snapshot().SerializeAsString();
 }
 

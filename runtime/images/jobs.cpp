@@ -54,6 +54,7 @@ bool is_url(const std::string& text) {
 
 const char* doing_of(pb::Task::Step step) {
   if (step == pb::Task::DOWNLOADING) return "downloading";
+  if (step == pb::Task::BOOTING) return "booting";
   return step == pb::Task::COPYING ? "copying" : "checking";
 }
 
@@ -159,6 +160,7 @@ bool jobs::is_open_to(const pb::Query& q, const may_change& tenants) const {
                                     : it->second.get();
   if (j == nullptr) return !q.has_file_read() || tenants(all_tenants);
   const auto& wanted = j->wanted;
+  if (wanted.has_restore()) return tenants(tenant_or_default(wanted.restore().tenant()));
   if (wanted.has_snapshot() ? !tenants(tenant_or_default(wanted.snapshot().tenant()))
                             : !of_image(wanted.image().tenant()))
     return false;
@@ -239,7 +241,9 @@ void jobs::tidy() {
 }
 
 void jobs::run(job& j) const {
-  auto image = j.wanted.has_snapshot() ? take_snapshot(j) : import(j);
+  auto image = j.wanted.has_restore()    ? fetch_backup(j)
+               : j.wanted.has_snapshot() ? take_snapshot(j)
+                                         : import(j);
   {
     const std::scoped_lock lock{j.mutex};
     if (!image && j.no_room.code != errc::ok) image = tl::unexpected(j.no_room);
@@ -530,8 +534,8 @@ checked jobs::take_in(job& j, const coming_file& from, pb::ImageFile& as) const 
   return {};
 }
 
-tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) const {
-  // Only with the id of its task does the log decide between this and `task cancel`.
+/// Only with the id of its task does the log decide between its result and `task cancel`.
+checked jobs::wait_for_task(const job& j) const {
   for (const auto until = clock::now() + task_begins_within; !j.task.standing().is_known;) {
     if (!goes_on(j)) return tl::unexpected(why_not(j));
     if (clock::now() > until)
@@ -539,7 +543,11 @@ tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) c
                                        "see `cluster status`"));
     std::this_thread::sleep_for(5ms);
   }
-  if (!goes_on(j)) return tl::unexpected(why_not(j));
+  return goes_on(j) ? checked{} : tl::unexpected(why_not(j));
+}
+
+tl::expected<pb::Image, error> jobs::add(const job& j, const pb::Image& image) const {
+  if (auto known = wait_for_task(j); !known) return tl::unexpected(known.error());
   j.is_proposed = true;
   pb::Command c;
   c.mutable_image_add()->set_task(j.task.standing().id);

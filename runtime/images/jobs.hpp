@@ -46,6 +46,9 @@ struct job_watcher {
   std::function<bool()> goes_on;
 };
 
+/// Those of the cluster's policies, with their secrets.
+using targets_fn = std::function<std::vector<pb::BackupTarget>()>;
+
 class jobs {
  public:
   /// Who does what a job cannot do itself.
@@ -54,6 +57,8 @@ class jobs {
     look_up_fn look_up;
     snapshot_fn snapshot;
     copy_fn copy_unplaced;
+    targets_fn targets = {};
+    std::function<std::uint64_t()> cluster = {};  // its id
   };
   /// `patience`: a client that has not asked for so long is gone.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds patience)
@@ -137,6 +142,10 @@ class jobs {
   void remove_backup(const job& j) const;
   void end_stopped_tasks();
 
+  // job_restore.cpp
+  class fetching;
+  [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;
+
   /// Returns how much of the file is there.
   [[nodiscard]] tl::expected<std::uint64_t, error> write_piece(const pb::Upload& piece) const;
   [[nodiscard]] bool goes_on(const job& j) const;
@@ -155,6 +164,7 @@ class jobs {
   [[nodiscard]] checked take_in(job& j, const coming_file& from, pb::ImageFile& as) const;
   [[nodiscard]] pb::Firmware firmware_in(const std::string& path, const std::string& format,
                                          const std::function<bool()>& go_on) const;
+  [[nodiscard]] checked wait_for_task(const job& j) const;
   [[nodiscard]] tl::expected<pb::Image, error> add(const job& j, const pb::Image& image) const;
   /// Sends a request, and has the answer told to what it is given.
   using send_fn = std::function<void(std::function<void(const pb::Answer&)>)>;

@@ -93,7 +93,9 @@ stock::stock(settings s)
             {.propose = settings_.propose,
              .look_up = settings_.look_up,
              .snapshot = settings_.snapshot,
-             .copy_unplaced = std::bind_front(&stock::copy_unplaced, this)},
+             .copy_unplaced = std::bind_front(&stock::copy_unplaced, this),
+             .targets = settings_.targets,
+             .cluster = [this] { return cluster_.value(); }},
             settings_.patience) {}
 
 stock::~stock() { stop(); }

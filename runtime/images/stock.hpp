@@ -44,6 +44,7 @@ class stock {
     look_up_fn look_up;
     snapshot_fn snapshot;
     std::function<void(const char* level, const std::string&)> log;
+    targets_fn targets = {};
     std::chrono::seconds forget_after{600};  // what no image names
     std::chrono::seconds passing_for{60};    // then the cluster is asked about pb::Image.passing
     std::chrono::milliseconds patience{20'000};  // with clients: see jobs

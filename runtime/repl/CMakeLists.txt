@@ -14,6 +14,7 @@ blixard_library(repl
     "guest.cpp guest_steps.cpp vm_health.cpp"
     "backup_archive.cpp backup_stream.cpp backup_taking.cpp"
     "trash.cpp undrain.cpp verify.cpp vm_cpu.cpp vm_move.cpp"
+    "backup_fetch.cpp returning.cpp"
     "removal.cpp rule.cpp sums.cpp task.cpp tasks.cpp text_table.cpp"
     "next_start.cpp same_vm.cpp snapshot.cpp vm_create.cpp vm_network.cpp vm_show.cpp words.cpp"
     "manifest.cpp vm.cpp vm_backup.cpp vm_flags.cpp vm_restore.cpp vm_set.cpp"

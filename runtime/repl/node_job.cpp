@@ -93,6 +93,7 @@ request end_on_node(std::uint64_t id, node_id on) {
 std::string progress_text(const std::string& doing, const std::string& subject, std::uint64_t done,
                           std::uint64_t total) {
   if (doing.empty()) return {};
+  if (doing == "booting") return subject + ": " + doing;
   std::string out = subject + ": " + doing + ", " + format_size(done);
   if (total != 0)
     out = subject + ": " + doing + ", " + std::to_string(done * 100 / total) + " % of " +
@@ -166,7 +167,10 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
     return std::nullopt;
   }
   auto answer = std::make_shared<pb::Answer>();
-  *answer->mutable_images()->add_items() = job.image();
+  if (job.has_fetched())
+    *answer->mutable_job() = job;
+  else
+    *answer->mutable_images()->add_items() = job.image();
   end_.answer = std::move(answer);
   return std::nullopt;
 }

@@ -44,7 +44,7 @@ class node_job {
   [[nodiscard]] request end_before_start(node_id on) const;
   /// As task::what_goes_on, of one that was started with pb::JobStart.lasts.
   [[nodiscard]] std::string what_goes_on() const;
-  /// The image that came of it, as `image show` has it; or why there is none.
+  /// The image that came of it, as `image show` has it; of a restore the job; or why it failed.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
 
  private:

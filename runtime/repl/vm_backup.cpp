@@ -34,8 +34,9 @@ constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
                                  arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
 constexpr std::array restore_args{
-    arg_spec{.name = "FILE", .kind = completes::file},
+    arg_spec{.name = "FILE", .kind = completes::file, .optional = true},
     arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
+constexpr std::array test_args{arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr std::array backup_flags{tenant, time_limit};
 
 result create(const invocation& i, const request_context& c) {
@@ -265,9 +266,14 @@ const noun& backup_noun() {
                     "save a VM in a local file, while it runs, with its settings in FILE.json",
                     "backup create web web.qcow2", action::request, create, make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,
-                    "create a VM from such a file", "backup restore web.qcow2 web2",
-                    action::request, backup_restore, make_backup_restore}},
-      .views = {{pb::Answer::kImagesFieldNumber,
+                    "create a VM from such a file, or from a backup on a target",
+                    "backup restore web.qcow2 web2", action::request, backup_restore,
+                    make_backup_restore},
+                   {"backup", "test", test_args, test_flags,
+                    "boot a VM's backup without a network, to see that it can be restored",
+                    "backup test web", action::request, fetch_backup, make_backup_fetch}},
+      .views = {test_view(),
+                {pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) { return r.text; },
                  [](const command_result& r, const invocation*) {
                    auto file = r.text;

@@ -14,6 +14,7 @@
 #include "runtime/repl/backup_archive.hpp"
 #include "runtime/repl/manifest.hpp"
 #include "runtime/repl/node_job.hpp"
+#include "runtime/repl/returning.hpp"
 #include "runtime/repl/upload.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_backup.hpp"
@@ -22,128 +23,6 @@ namespace blixard::repl {
 namespace {
 
 using namespace build;
-
-constexpr std::size_t hash_bytes = 32;
-
-// ---------------------------------------------------------------- what it is to be
-
-/// The addresses that somebody gives take the place of those that it had.
-checked take_addresses(const invocation& i, pb::VmCreate& create) {
-  const auto addresses = i.values("--ip");
-  if (addresses.empty()) return {};
-  auto& spec = *create.mutable_spec();
-  if (spec.nics().empty()) spec.add_nics();
-  if (addresses.size() > static_cast<std::size_t>(spec.nics_size()))
-    return refuse("--ip is given more often than the VM has networks");
-  for (auto& nic : *spec.mutable_nics()) nic.clear_address();
-  for (std::size_t n = 0; n < addresses.size(); ++n)
-    spec.mutable_nics(static_cast<int>(n))->set_address(addresses[n]);
-  create.mutable_restored()->add_insists(pb::VmSpec::kNicsFieldNumber);
-  return {};
-}
-
-/// The VM that the backup is of, as it is to be now.
-tl::expected<pb::VmCreate, error> vm_of(const invocation& i, const manifest& m) {
-  pb::VmCreate out;
-  auto& spec = *out.mutable_spec();
-  spec = m.spec;
-  *out.mutable_restored() = m.had;
-  if (!i.arg(1).empty()) spec.set_name(std::string{i.arg(1)});
-  if (!is_dns_label(spec.name()))
-    return refuse(build::quoted(spec.name()) + " is not a name", label_hint(spec.name()));
-  if (i.has("--tenant")) spec.set_tenant(tenant_of(i));
-  spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
-  spec.mutable_placement()->clear_node();
-  if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
-    spec.mutable_placement()->clear_strategy();
-  spec.clear_attached_bytes();
-  if (i.has("--no-publish")) spec.clear_publish();
-  if (i.has("--port")) {
-    spec.clear_ports();
-    if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
-    out.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
-  }
-  return take_addresses(i, out).map([&] { return out; });
-}
-
-/// What the disks become on the way: the cluster knows of such an image that it passes.
-pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm) {
-  pb::Image out;
-  out.set_name(name);
-  out.set_passing(true);
-  const bool is_another = vm != m.spec.name();
-  for (const auto& f : m.files) {
-    auto& file = *out.add_files();
-    file.set_hash(f.sha256.size() == hash_bytes ? f.sha256 : std::string(hash_bytes, '?'));
-    file.set_disk_bytes(f.disk_bytes);
-    file.set_format("qcow2");
-    // Names of disks are one VM's: that of which this is a copy may be there.
-    file.set_disk(f.disk.empty() || !is_another ? f.disk : f.disk + "-" + vm);
-  }
-  return out;
-}
-
-// ---------------------------------------------------------------- what it does without
-
-template <class Wanted, class Given, class Same, class Name>
-void add_missing(some_names& to, const Wanted& wanted, const Given& given, Same&& same,
-                 Name&& name) {
-  for (const auto& one : wanted)
-    if (std::ranges::none_of(given, [&](const auto& other) { return same(one, other); }))
-      to.add(name(one));
-}
-
-/// What others have by now, as a note; empty: nothing. `is`: the VM as it will be.
-std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
-  const auto& spec = wanted.spec();
-  some_names lost;
-  const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
-  add_missing(lost, spec.publish(), is.spec().publish(), same_port,
-              [](const auto& p) { return "published port " + std::to_string(p.host()); });
-  add_missing(lost, spec.ports(), is.spec().ports(), same_port,
-              [](const auto& p) { return "forwarded port " + std::to_string(p.host()); });
-  const bool insists =
-      std::ranges::find(wanted.restored().insists(), pb::VmSpec::kNicsFieldNumber) !=
-      wanted.restored().insists().end();
-  std::string out;
-  if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
-  some_names moved;
-  const auto add_moved = [&](const auto& nics) {
-    add_missing(
-        moved, nics, is.nics(),
-        [](const auto& a, const auto& b) {
-          return a.address().empty() || a.address() == b.address();
-        },
-        [](const auto& nic) { return "address " + nic.address(); });
-  };
-  if (!insists) add_moved(wanted.restored().nics());
-  if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());  // an older backup
-  if (!moved.empty())
-    out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
-           ": it gets a new one";
-  if (!spec.first_boot().user_data().empty() && is.spec().first_boot().user_data().empty())
-    out += std::string{out.empty() ? "" : "; "} +
-           "it is a new machine, separate from the original VM, " +
-           "and its user data is not run again";
-  return out;
-}
-
-/// Of the disks that cannot have their names.
-void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
-  for (int i = 1; i < image.files_size() && i < is.disks_size(); ++i)
-    if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
-      note += (note.empty() ? "" : "; ") + std::string{"the disk name "} + wanted +
-              " is taken: the restored disk is called " + is.disks(i).name();
-}
-
-/// The number may be that of another node in this cluster, or of none.
-void add_unpinned(std::string& note, const pb::VmSpec& had) {
-  if (had.placement().node() == 0) return;
-  note += (note.empty() ? "" : "; ") + std::string{"it was pinned to node "} +
-          std::to_string(had.placement().node()) + ": now it may run on any node";
-}
-
-// ---------------------------------------------------------------- the procedure
 
 class backup_restore final : public procedure {
  public:
@@ -162,7 +41,8 @@ class backup_restore final : public procedure {
     if (!found) return finish_with(found.error());
     if (!*found) return wait_for_stream();
     manifest_ = std::move(**found);
-    auto vm = vm_of(inv_, manifest_);
+    if (inv_.has("--tenant")) manifest_.spec.set_tenant(tenant_of(inv_));
+    auto vm = wishes_of(inv_).and_then([&](const auto& as) { return vm_of(manifest_, as); });
     if (!vm) return finish_with(vm.error());
     create_ = std::move(*vm);
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
@@ -270,11 +150,7 @@ class backup_restore final : public procedure {
     pb::Query q;
     q.set_image_show(image_.name());
     auto next = ask_cluster(q);
-    if (got.ok()) {
-      next.note = left_out(create_, got.answer->vm());
-      add_renamed(next.note, image_, got.answer->vm());
-    }
-    add_unpinned(next.note, manifest_.spec);
+    next.note = what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
     return next;
   }
 
@@ -376,22 +252,54 @@ class backup_restore final : public procedure {
 
 }  // namespace
 
-result build::backup_restore(const invocation& i, const request_context& c) {
-  const auto name = i.arg(1);
-  if (!name.empty() && !is_dns_label(name))
+tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i) {
+  if (i.has("--as") && !i.arg(1).empty())
+    return refuse("the new name is given twice", "leave --as out");
+  pb::RestoreWishes out;
+  out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
+  if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
     return refuse(build::quoted(name) + " is not a name", label_hint(name));
-  for (const auto& address : i.values("--ip"))
+  out.set_stopped(i.has("--stopped"));
+  out.set_no_publish(i.has("--no-publish"));
+  for (const auto& address : i.values("--ip")) {
     if (!parse_ipv4(address))
       return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
                     "such as 10.77.0.50");
+    out.add_addresses(address);
+  }
+  pb::VmSpec spec;
+  if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
+  for (const auto& given : spec.ports()) {
+    auto& port = *out.add_ports();
+    port.set_host(given.host());
+    port.set_guest(given.guest());
+  }
+  return out;
+}
+
+result build::backup_restore(const invocation& i, const request_context& c) {
+  if (i.has("--vm") && !i.args.empty())
+    return refuse("a backup comes from a FILE, or with --vm from a target, not from both",
+                  "--as NAME gives the new VM another name");
+  if (i.has("--vm")) return fetch_backup(i, c);
+  if (i.args.empty())
+    return refuse("there is no backup to restore",
+                  "give a FILE of `backup create`, or --vm VM for a backup on a target");
+  for (const std::string_view flag : {"--taken", "--from", "--secrets"})
+    if (i.has(flag))
+      return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
+                    "give --vm VM instead of the FILE");
+  const auto wishes = wishes_of(i);
+  if (!wishes) return tl::unexpected(wishes.error());
   pb::Command command;
   auto& spec = *command.mutable_vm_create()->mutable_spec();
-  spec.set_name(std::string{name});
+  spec.set_name(wishes->name());
   if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
   return propose(frame_kind::planned, command, c);
 }
 
 std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
+  if (plan.inv.has("--vm") && plan.inv.args.empty()) return make_backup_fetch(plan);
   return within_time_limit(plan, std::make_unique<repl::backup_restore>(plan));
 }
 

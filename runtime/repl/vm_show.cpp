@@ -349,6 +349,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("name", shown_name(spec));
   f.add("phase",
         phase_name(vm.phase()) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
+  if (vm.has_test()) f.add("tests", "the backup of " + vm.test().of() + "; it is deleted then");
   f.add("health", health_text(vm));
   f.add("why", why_text(vm));
   f.add("desired", desired_name(vm.desired()));

@@ -1,2 +1,2 @@
-blixard_test(images_stock_test SOURCES fetch_test.cpp stock_test.cpp tasks_test.cpp whole_test.cpp ../client/fake_node.cpp
+blixard_test(images_stock_test SOURCES boot_watch_test.cpp fetch_test.cpp stock_test.cpp tasks_test.cpp whole_test.cpp ../client/fake_node.cpp
   LINK blixard_images blixard_client blixard_repl)

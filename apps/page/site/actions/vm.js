@@ -89,6 +89,12 @@ export function moreFor(vm) {
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
     { title: 'Back up by its policy', note: 'backup run', run: () => backUp(vm) },
     form('List its backups', 'backup list'),
+    { title: 'Test its backup', note: 'backup test', run: () => about(vm, 'backup test', 'Test its backup', 'vm') },
+    {
+      title: 'Restore a backup beside it',
+      note: 'backup restore',
+      run: () => about(vm, 'backup restore', 'Restore a backup', 'vm', { values: { as: `${vm.name}-old` } }),
+    },
     { title: 'Download a backup', note: 'backup create', run: () => downloadBackup(vm) },
   ];
   return [

@@ -1,0 +1,59 @@
+#include "runtime/images/boot_watch.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/restores.hpp"
+#include "runtime/vm/host.hpp"
+#include "runtime/words/reasons.hpp"
+
+namespace blixard::images {
+
+boot_watch::boot_watch(const pb::TestWishes& wishes)
+    : seconds_(wishes.seconds() == 0 ? test_limits::usual_seconds : wishes.seconds()),
+      expected_{wishes.expect()} {
+  if (wishes.expect().empty()) expected_ = {"login:", vm::default_guest_ready};
+}
+
+void boot_watch::hear(std::string_view printed) {
+  tail_ += printed;
+  for (const auto& text : expected_)
+    if (found_.empty() && tail_.find(text) != std::string::npos) found_ = text;
+  tail_.erase(0, tail_.size() - std::min(tail_.size(), test_limits::expect_bytes));
+}
+
+std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_t now_ms) {
+  using test = pb::BackupTest;
+  using words::make_reason;
+  using words::reason;
+  if (!runs_since_ms_ && vm.pid() != 0) runs_since_ms_ = now_ms;
+  const auto ran_ms = now_ms - runs_since_ms_.value_or(now_ms);
+  const auto it_is = [ran_ms](test::Verdict what, reason why) {
+    test out;
+    out.set_verdict(what);
+    out.set_seconds(static_cast<std::uint32_t>(ran_ms / 1000));
+    *out.mutable_why() = std::move(why);
+    return out;
+  };
+  if (!found_.empty()) return it_is(test::PASSED, make_reason(reason::TEXT_APPEARED, {}, {found_}));
+  if (vm.health() == pb::HEALTH_WELL)
+    return it_is(test::PASSED, make_reason(reason::AGENT_ANSWERED));
+
+  reason why = vm.why();
+  why.clear_then();
+  if (why.code() == reason::FINISHED || vm.phase() == pb::PHASE_FAILED)
+    return it_is(test::FAILED, words::because(make_reason(reason::ENDED_IN_TEST), why));
+  if (vm.desired() != pb::DESIRED_RUNNING)
+    return it_is(test::NOT_TRIED, words::said("somebody has stopped the VM of the test"));
+  const bool is_late =
+      runs_since_ms_ ? ran_ms >= seconds_ * std::uint64_t{1000} : now_ms >= starts_within_ms;
+  const bool has_had_its_time = runs_since_ms_ && vm.pid() != 0 && vm.phase() != pb::PHASE_PAUSED &&
+                                why.code() != reason::NODE_SILENT;
+  if (is_late && has_had_its_time)
+    return it_is(test::FAILED, make_reason(reason::NO_SIGN_OF_LIFE, {seconds_}, {expected_[0]}));
+  if (is_late || vm.phase() == pb::PHASE_PENDING)
+    return it_is(test::NOT_TRIED, words::because(make_reason(reason::ENDED_IN_TEST), why));
+  return std::nullopt;
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,398 @@
+// A backup comes back from its target: `backup restore --vm` and `backup test`, as a job.
+//
+//   which backup ─► its manifest ─► can the VM be? ─► its disks ─► image and VM, by one entry
+//                                                                   └─ a test: watch, then the
+//                                                                   verdict
+//
+// Whatever cannot work is said before the first disk is fetched. Nothing in a store is trusted: the
+// manifest only describes a VM, which the state judges like any other (runtime/state/restores.hpp),
+// and the disks are examined like any image. Until that entry there are only temporary files.
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "messages/restores.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/backups/catalog.hpp"
+#include "runtime/backups/store.hpp"
+#include "runtime/base/entropy.hpp"
+#include "runtime/base/names.hpp"
+#include "runtime/base/units.hpp"
+#include "runtime/images/boot_watch.hpp"
+#include "runtime/images/jobs.hpp"
+#include "runtime/repl/returning.hpp"
+#include "runtime/words/restores.hpp"
+#include "runtime/words/text.hpp"
+
+namespace blixard::images {
+namespace {
+
+constexpr std::chrono::milliseconds watch_every{250};
+constexpr std::size_t verdict_max_bytes = 400;
+
+std::string drawn_id() {
+  std::string out(uuid_bytes, '\0');
+  for (std::size_t at = 0; at < out.size(); at += sizeof(std::uint64_t)) {
+    const auto bits = random_bits();
+    std::memcpy(&out[at], &bits, sizeof bits);
+  }
+  return out;
+}
+
+/// No qcow2 file of such a disk is larger.
+std::uint64_t largest_file_of(std::uint64_t disk_bytes) {
+  return disk_bytes + disk_bytes / 64 + 16 * limits::MiB;
+}
+
+/// Of what restic has said: the target has answered, and has not given what it should have.
+bool is_about_backup(const backups::failure& f) {
+  return f.cause == backups::trouble::damaged ||
+         (f.cause == backups::trouble::other &&
+          (f.code == errc::invalid_state || f.code == errc::too_large));
+}
+
+}  // namespace
+
+class jobs::fetching {
+ public:
+  fetching(const jobs& all, job& j)
+      : all_(all),
+        job_(j),
+        wanted_(j.wanted.restore()),
+        tenant_(tenant_or_default(wanted_.tenant())) {}
+  ~fetching() {
+    for (const auto& path : paths_) ::unlink(path.c_str());  // where they were not taken in
+  }
+  fetching(const fetching&) = delete;
+  fetching& operator=(const fetching&) = delete;
+
+  [[nodiscard]] checked run() {
+    auto done = check_wishes()
+                    .and_then([&] { return all_.wait_for_task(job_); })
+                    .and_then([&] { return find(); })
+                    .and_then([&] { return read_manifest(); })
+                    .and_then([&] { return check_vm(); })
+                    .and_then([&] { return bring_disks(); })
+                    .and_then([&] { return make_vm(); });
+    return wanted_.has_test() ? judge(done.and_then([&] { return watch(); })) : done;
+  }
+  [[nodiscard]] const pb::BackupFetched& fetched() const noexcept { return out_; }
+
+ private:
+  [[nodiscard]] checked check_wishes() const;
+  [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
+  [[nodiscard]] checked find();
+  [[nodiscard]] checked choose(std::vector<pb::StoredBackup> all);
+  [[nodiscard]] checked read_manifest();
+  [[nodiscard]] checked check_vm();
+  [[nodiscard]] checked bring_disks();
+  [[nodiscard]] checked bring(int place, std::uint64_t bytes_before);
+  [[nodiscard]] checked make_vm();
+  [[nodiscard]] tl::expected<pb::BackupTest, error> watch() const;
+  [[nodiscard]] checked judge(const tl::expected<pb::BackupTest, error>& seen);
+
+  [[nodiscard]] backups::store its_store(const progress_fn& progress) const {
+    return {target_, backup_.store().path(), {.goes_on = [progress] { return progress(0); }}};
+  }
+  [[nodiscard]] bool goes_on() const { return all_.goes_on(job_); }
+  [[nodiscard]] std::uint64_t task() const { return job_.task.standing().id; }
+  /// The cluster has asked for it, at night: it knows that there should be a backup.
+  [[nodiscard]] bool is_regular() const { return static_cast<bool>(job_.watcher.goes_on); }
+  [[nodiscard]] tl::expected<pb::Answer, error> propose(pb::Command c) const {
+    if (job_.who.via() != 0) *c.mutable_who() = job_.who;
+    return all_.ask(job_, [&](auto done) { all_.others_.propose(c, std::move(done)); });
+  }
+  [[nodiscard]] pb::Answer look_up(const pb::Query& q) const {
+    return all_.ask_once(job_, [&](auto done) { all_.others_.look_up(q, std::move(done)); });
+  }
+  /// The backup is to blame.
+  [[nodiscard]] tl::unexpected<error> bad(std::string why) {
+    is_bad_ = true;
+    return tl::unexpected(
+        make_error(errc::invalid_state, std::move(why),
+                   "`backup list " + wanted_.vm() + "` has the others: --taken TIME takes one"));
+  }
+  [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
+    return is_about_backup(f) ? bad(f.message) : tl::unexpected(error{f});
+  }
+  void add_note(const std::string& note) {
+    if (!note.empty()) out_.set_note(out_.note() + (out_.note().empty() ? "" : "; ") + note);
+  }
+
+  const jobs& all_;
+  job& job_;
+  const pb::BackupFetch& wanted_;
+  const std::string tenant_;
+  backup_target target_;
+  pb::StoredBackup backup_;
+  repl::manifest manifest_;
+  pb::BackupReturn return_;
+  std::vector<std::string> paths_;  // of its disks here, as the manifest has them
+  bool is_bad_ = false;
+  pb::BackupFetched out_;
+};
+
+// ------------------------------------------------------------------ which backup
+
+checked jobs::fetching::check_wishes() const {
+  if (is_dns_label(tenant_) && is_dns_label(wanted_.vm()) && is_in_bounds(wanted_.test()))
+    return {};
+  return tl::unexpected(
+      make_error(errc::invalid_argument, "the request names no VM, or is out of bounds"));
+}
+
+tl::expected<std::vector<backup_target>, error> jobs::fetching::targets() const {
+  const auto& from = wanted_.from();
+  auto named = !from.secrets().empty() ? std::vector{from}
+               : all_.others_.targets  ? all_.others_.targets()
+                                       : std::vector<pb::BackupTarget>{};
+  std::erase_if(named, [&](const pb::BackupTarget& one) {
+    return one.secrets().empty() || (wanted_.has_from() && one.url() != from.url());
+  });
+  if (named.empty())
+    return tl::unexpected(make_error(errc::not_found,
+                                     "the cluster knows no target that could have this backup",
+                                     "name one: --from URL --secrets FILE"));
+  std::vector<backup_target> out;
+  for (const auto& one : named) {
+    auto parsed = parse_target(one.url(), one.secrets());
+    if (!parsed) return tl::unexpected(parsed.error());
+    out.push_back(std::move(*parsed));
+  }
+  return out;
+}
+
+/// A target that is away keeps nobody from the backups on the others.
+checked jobs::fetching::find() {
+  const auto places = targets();
+  if (!places) return tl::unexpected(places.error());
+  if (task() == 0)
+    return tl::unexpected(make_error(errc::overloaded, "the cluster cannot begin another task now",
+                                     "see `task list`, and run the command again"));
+  std::vector<pb::StoredBackup> all;
+  std::optional<backups::failure> trouble;
+  for (const auto& place : *places) {
+    const auto there = backups::backups_of(place, tenant_, wanted_.vm(),
+                                           {.goes_on = [this] { return goes_on(); }});
+    if (there)
+      all.insert(all.end(), there->begin(), there->end());
+    else
+      trouble = there.error();
+  }
+  if (trouble && all.empty()) return failed(*trouble);
+  if (trouble) add_note("there may be a newer backup: " + trouble->message);
+  return choose(std::move(all)).map([&] {
+    target_ = *std::ranges::find(*places, backup_.store().url(), &backup_target::url);
+  });
+}
+
+/// Another cluster with the same target may have a VM of this name: its backups count only where
+/// this one has none.
+checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
+  std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
+  auto ours = all;
+  std::erase_if(ours, [cluster = all_.others_.cluster()](const pb::StoredBackup& one) {
+    return one.store().cluster() != cluster;
+  });
+  auto found = backups::find_backup(ours, wanted_.taken());
+  if (!found && !is_regular()) {
+    found = backups::find_backup(all, wanted_.taken());
+    if (found) add_note("it is a backup of cluster " + hex_digits(found->store().cluster()));
+  }
+  if (!found) {
+    is_bad_ = is_regular();
+    return tl::unexpected(
+        make_error(errc::not_found,
+                   "VM '" + wanted_.vm() + "' has no good backup" +
+                       (wanted_.taken().empty() ? "" : " that was taken at this time"),
+                   all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`"));
+  }
+  backup_ = std::move(*found);
+  out_.set_taken_ms(backup_.taken_ms());
+  return {};
+}
+
+// ------------------------------------------------------------------ what it is to be
+
+/// Whose VM it was the store's name says, whatever the manifest does.
+checked jobs::fetching::read_manifest() {
+  const auto text = its_store([this](std::uint64_t) {
+                      return goes_on();
+                    }).read(backup_.id(), backups::manifest_file);
+  if (!text) return failed(text.error());
+  auto parsed = repl::parse_manifest(*text, backups::disk_file({}));
+  if (!parsed) return bad("the backup is damaged: " + parsed.error().message);
+  manifest_ = std::move(*parsed);
+  if (manifest_.spec.name() != wanted_.vm())
+    return bad("the backup is damaged: it describes another VM");
+  manifest_.spec.set_tenant(tenant_);
+
+  auto wishes = wanted_.restore();
+  if (wanted_.has_test()) wishes.set_name(vm_of_test(task()));
+  auto create = repl::vm_of(manifest_, wishes);
+  if (!create) return tl::unexpected(create.error());
+  create->set_uuid(drawn_id());
+  create->set_disk_id(drawn_id());
+  if (wanted_.has_test()) create->mutable_restored()->mutable_test();
+  *return_.mutable_image() = repl::image_of(manifest_, {}, create->spec().name());
+  *return_.mutable_create() = std::move(*create);
+  return_.set_task(task());
+  return_.set_of(wanted_.vm());
+  return_.set_taken_ms(backup_.taken_ms());
+  return {};
+}
+
+checked jobs::fetching::check_vm() {
+  pb::Command c;
+  *c.mutable_backup_return() = return_;
+  c.mutable_backup_return()->set_only_check(true);
+  auto is = propose(std::move(c));
+  if (is) {
+    if (!wanted_.has_test())
+      add_note(repl::what_differs(manifest_, return_.create(), return_.image(), &is->vm()));
+    return {};
+  }
+  auto& why = is.error();
+  if (why.code == errc::already_exists && !wanted_.has_test())
+    why.hint = "give it another name with --as NAME, or delete that one first";
+  return tl::unexpected(why);
+}
+
+// ------------------------------------------------------------------ its disks
+
+checked jobs::fetching::bring_disks() {
+  // A test must not fail for lack of room: the file is unpacked, and the disk is a copy of that.
+  const std::uint64_t times = wanted_.has_test() ? 3 : 1;
+  auto done = can_take(all_.files_.directory(), "the backup", backup_.bytes(), 0).and_then([&] {
+    return has_room(all_.files_.directory(), times * backup_.bytes());
+  });
+  std::uint64_t bytes = 0;
+  for (int i = 0; done && i < return_.image().files_size(); ++i) {
+    done = bring(i, bytes);
+    bytes += return_.image().files(i).bytes();
+  }
+  return done;
+}
+
+checked jobs::fetching::bring(int place, std::uint64_t bytes_before) {
+  const auto& said = manifest_.files[static_cast<std::size_t>(place)];
+  const auto name = backups::disk_file(said.disk);
+  const auto path = paths_.emplace_back(
+      all_.files_.temporary("job", hex_digits(job_.wanted.id()) + "-" + std::to_string(place)));
+  const auto progress = all_.progress_of(job_, pb::Task::DOWNLOADING, backup_.bytes());
+  const auto dumped = its_store([&](std::uint64_t) {
+                        return progress(std::min(bytes_before + size_of(path), backup_.bytes()));
+                      }).dump(backup_.id(), name, path, largest_file_of(said.disk_bytes));
+  if (!dumped) return failed(dumped.error());
+
+  auto& file = *return_.mutable_image()->mutable_files(place);
+  const coming_file coming{path, name, said.sha256, file.disk()};
+  if (const auto taken = all_.take_in(job_, coming, file); !taken) {
+    const auto code = taken.error().code;
+    const bool is_ours =
+        code == errc::cancelled || code == errc::disk_full || code == errc::internal || !goes_on();
+    return is_ours ? taken : bad("the backup is damaged: " + taken.error().message);
+  }
+  if (file.format() != "qcow2" || file.disk_bytes() != said.disk_bytes)
+    return bad("the backup is damaged: " + name + " is not the disk that its manifest describes");
+  return {};
+}
+
+checked jobs::fetching::make_vm() {
+  if (!goes_on()) return tl::unexpected(all_.why_not(job_));
+  for (std::size_t i = 0; i < paths_.size(); ++i) {
+    const auto& hash = return_.image().files(static_cast<int>(i)).hash();
+    if (auto placed = all_.files_.place(paths_[i], hash); !placed) return placed;
+  }
+  job_.is_proposed = !wanted_.has_test();
+  pb::Command c;
+  *c.mutable_backup_return() = return_;
+  return propose(std::move(c)).map([&](const pb::Answer& made) {
+    out_.set_vm(wanted_.has_test() ? wanted_.vm() : made.vm().spec().name());
+  });
+}
+
+// ------------------------------------------------------------------ a test
+
+/// Whoever leads, and wherever the VM is. The console is read after the VM was looked at: what a
+/// guest has printed before its end counts.
+tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
+  pb::Query show;
+  show.mutable_vm_show()->set_tenant(tenant_);
+  show.mutable_vm_show()->set_name(vm_of_test(task()));
+  pb::Query read;
+  read.mutable_console_read()->set_tenant(tenant_);
+  read.mutable_console_read()->set_name(vm_of_test(task()));
+  boot_watch guest{wanted_.test()};
+  const auto progress = all_.progress_of(job_, pb::Task::BOOTING, 0);
+  for (const auto begin = clock::now(); progress(0);) {
+    const auto vm = look_up(show);
+    if (vm.error() == static_cast<std::uint32_t>(errc::not_found))
+      return tl::unexpected(make_error(errc::cancelled, "the VM of the test was deleted"));
+    const auto printed = look_up(read).console();
+    guest.hear(printed.data());
+    if (!printed.data().empty())
+      read.mutable_console_read()->set_offset(printed.offset() + printed.data().size());
+    const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(clock::now() - begin);
+    if (vm.has_vm())
+      if (auto verdict = guest.verdict(vm.vm(), static_cast<std::uint64_t>(age.count())))
+        return std::move(*verdict);
+    if (printed.data().size() < limits::KiB) std::this_thread::sleep_for(watch_every);
+  }
+  const std::scoped_lock lock{job_.mutex};
+  return tl::unexpected(job_.no_room.code == errc::ok ? all_.why_not(job_) : job_.no_room);
+}
+
+/// The cluster keeps what has come of a VM's newest backup on its own targets.
+checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
+  const bool names_none = !seen && seen.error().code == errc::not_found && backup_.id().empty();
+  if (!seen && (!goes_on() || (names_none && !is_regular()))) return tl::unexpected(seen.error());
+  auto& test = *out_.mutable_test();
+  if (seen) {
+    test = *seen;
+  } else {
+    test.set_verdict(is_bad_ ? pb::BackupTest::FAILED : pb::BackupTest::NOT_TRIED);
+    *test.mutable_why() = words::said(words::bounded(seen.error().message, verdict_max_bytes));
+  }
+  test.set_taken_ms(backup_.taken_ms());
+  if (wanted_.taken().empty() && wanted_.from().secrets().empty()) {
+    job_.is_proposed = true;
+    pb::Command c;
+    c.mutable_backup_tested()->set_task(task());
+    *c.mutable_backup_tested()->mutable_test() = test;
+    if (const auto told = propose(std::move(c)); !told) {
+      out_.clear_test();
+      return tl::unexpected(told.error());
+    }
+  }
+  test.set_reason(words::say(test.why()));
+  if (test.verdict() == pb::BackupTest::PASSED || is_regular()) return {};
+  const auto unseen =
+      test.verdict() == pb::BackupTest::FAILED ? errc::invalid_state : errc::unavailable;
+  return tl::unexpected(
+      make_error(seen ? unseen : seen.error().code,
+                 "VM '" + wanted_.vm() + "': " + words::say(words::reason_of(test)),
+                 seen ? std::string{} : seen.error().hint));
+}
+
+tl::expected<pb::Image, error> jobs::fetch_backup(job& j) const {
+  fetching work{*this, j};
+  const auto done = work.run();
+  const std::scoped_lock lock{j.mutex};
+  *j.shown.mutable_fetched() = work.fetched();
+  return done.map([&] {
+    pb::Image image;
+    image.set_name(image_of_task(j.task.standing().id));
+    return image;
+  });
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,88 @@
+// When the VM of a test has come up, when it has not, and when nobody knows.
+#include "runtime/images/boot_watch.hpp"
+
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "messages/restores.hpp"
+#include "runtime/words/restores.hpp"
+
+namespace blixard::images {
+namespace {
+
+constexpr const char* runs = "phase: PHASE_RUNNING pid: 7";
+
+pb::TestWishes expecting(const std::string& text, std::uint32_t seconds = 0) {
+  pb::TestWishes out;
+  out.set_expect(text);
+  out.set_seconds(seconds);
+  return out;
+}
+
+/// Empty: there is none yet.
+std::string verdict_at(boot_watch& guest, std::uint64_t now_ms, const std::string& its_vm) {
+  pb::Vm vm;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(its_vm, &vm));
+  const auto test = guest.verdict(vm, now_ms);
+  return test ? words::say(words::reason_of(*test)) : std::string{};
+}
+
+TEST(boot_watch, finds_the_longest_text_in_pieces_of_a_byte) {
+  const auto text = "<" + std::string(test_limits::expect_bytes - 2, '-') + ">";
+  boot_watch guest{expecting(text)};
+  guest.hear(std::string(100'000, 'x') + "login:");
+  for (const char c : text) {
+    ASSERT_EQ(verdict_at(guest, 0, runs), "");
+    guest.hear(std::string(1, c));
+  }
+  EXPECT_NE(verdict_at(guest, 0, runs).find("has passed"), std::string::npos);
+}
+
+TEST(boot_watch, takes_a_prompt_or_the_agent_for_a_sign_of_life) {
+  boot_watch prompts{expecting("")};
+  prompts.hear("Debian\nweb login: ");
+  EXPECT_EQ(verdict_at(prompts, 0, "phase: PHASE_FAILED"),
+            "its backup has passed its test: 'login:' appeared on the console");
+  boot_watch silent{expecting("")};
+  EXPECT_EQ(verdict_at(silent, 0, std::string{runs} + " health: HEALTH_WELL"),
+            "its backup has passed its test: the guest's agent answered");
+}
+
+TEST(boot_watch, counts_the_time_from_when_the_guest_runs) {
+  boot_watch guest{expecting("up", 10)};
+  EXPECT_EQ(verdict_at(guest, 3'600'000, "phase: PHASE_STARTING"), "");
+  EXPECT_EQ(verdict_at(guest, 3'700'000, runs), "");
+  EXPECT_EQ(verdict_at(guest, 3'709'999, runs), "");
+  EXPECT_EQ(verdict_at(guest, 3'710'000, runs),
+            "its backup has failed its test: no agent answered and 'up' did not appear on the "
+            "console within 10 s");
+}
+
+TEST(boot_watch, blames_the_backup_only_for_what_its_guest_does) {
+  const auto of = [](const std::string& vm, std::uint64_t now_ms = 1) {
+    boot_watch guest{expecting("up", 10)};
+    EXPECT_EQ(verdict_at(guest, 0, runs), "");
+    const auto said = verdict_at(guest, now_ms, vm);
+    return said.substr(0, said.find(':'));
+  };
+  const std::string failed = "its backup has failed its test";
+  const std::string untried = "its backup could not be tested";
+  EXPECT_EQ(of("phase: PHASE_FAILED"), failed);
+  EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPED why { code: FINISHED }"), failed);
+  EXPECT_EQ(of("desired: DESIRED_STOPPED phase: PHASE_STOPPING pid: 7"), untried);
+  EXPECT_EQ(of("phase: PHASE_PENDING why { code: NODE_DOWN n: 2 }"), untried);
+  EXPECT_EQ(of("phase: PHASE_PAUSED pid: 7", 10'000), untried);
+  EXPECT_EQ(of(std::string{runs} + " why { code: NODE_SILENT n: 2 }", 10'000), untried);
+}
+
+TEST(boot_watch, does_not_wait_for_ever_for_a_vm_that_never_starts) {
+  boot_watch guest{expecting("up")};
+  EXPECT_EQ(verdict_at(guest, boot_watch::starts_within_ms - 1, "phase: PHASE_STARTING"), "");
+  EXPECT_EQ(verdict_at(guest, boot_watch::starts_within_ms, "phase: PHASE_STARTING"),
+            "its backup could not be tested: the VM did not come up");
+}
+
+}  // namespace
+}  // namespace blixard::images
