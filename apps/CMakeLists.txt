@@ -13,10 +13,10 @@ add_subdirectory(page)
 blixard_library(node
   SOURCES core_config.cpp init.cpp join.cpp member_search.cpp node.cpp node_backups.cpp node_check.cpp node_disk.cpp node_http.cpp node_images.cpp
     node_metrics.cpp node_network.cpp node_process.cpp node_ready.cpp node_self.cpp node_stop.cpp node_tls.cpp node_vms.cpp recover.cpp restore.cpp
-    setup.cpp succession.cpp whereabouts.cpp
+    restore_source.cpp setup.cpp succession.cpp whereabouts.cpp
   TOGETHER
     "core_config.cpp member_search.cpp node_backups.cpp node_disk.cpp node_images.cpp node_metrics.cpp node_network.cpp
-     node_self.cpp node_stop.cpp restore.cpp whereabouts.cpp"
+     node_self.cpp node_stop.cpp restore.cpp restore_source.cpp whereabouts.cpp"
     "node_check.cpp node_http.cpp node_process.cpp node_ready.cpp node_tls.cpp node_vms.cpp recover.cpp"
     "init.cpp join.cpp setup.cpp"
   LINK blixard_cli blixard_actors blixard_storage blixard_vm blixard_network blixard_page)

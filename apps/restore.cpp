@@ -1,7 +1,8 @@
 // `blixard restore`: a backup becomes a cluster of one node, in an empty data directory.
 //
 // A backup is a file like those in `snap` (runtime/storage/README.md), so these can be restored,
-// too. The new cluster has an id of its own: it never mixes with the one that the backup is of.
+// too. It may also come from the target of a policy (restore_source.hpp). The new cluster has an id
+// of its own: it never mixes with the one that the backup is of.
 #include <CLI/App.hpp>
 #include <CLI/Config.hpp>
 #include <CLI/Formatter.hpp>
@@ -12,6 +13,7 @@
 #include <string_view>
 
 #include "apps/commands.hpp"
+#include "apps/restore_source.hpp"
 #include "runtime/base/entropy.hpp"
 #include "runtime/base/flags.hpp"
 #include "runtime/base/home.hpp"
@@ -26,9 +28,15 @@ namespace {
 
 constexpr const char* usage =
     "usage: blixard restore FILE --data-dir D [--id N] [--others-are-off]\n"
+    "       blixard restore --from URL --secrets FILE --data-dir D [...]\n"
     "\n"
-    "Makes a cluster of one node from a backup (blixard ctl cluster backup).\n"
+    "Makes a cluster of one node from a backup (blixard ctl cluster backup), or from the state\n"
+    "that a policy has put on its target.\n"
     "\n"
+    "  --from URL                 that target\n"
+    "  --secrets FILE             file with its passphrase and keys (-: standard input)\n"
+    "  --cluster ID               whose state, if the target has several\n"
+    "  --taken TIME               the one of that time, in UTC, such as 2026-12-26 [newest]\n"
     "  --data-dir D               empty, or only with the disks and vms of a former node N\n"
     "  --id N                     id of the node that will run there [1]\n"
     "  --others-are-off           all hosts of the backup's cluster are switched off: VMs start "
@@ -36,12 +44,23 @@ constexpr const char* usage =
     "                             once\n";
 
 struct restore_flags {
-  std::string file;
+  std::string file;  // empty: it comes from `source`
+  restore_source source;
   std::string data_dir;
   std::uint64_t id = 1;
   bool others_are_off = false;
   bool help = false;
 };
+
+/// Empty: they name one backup.
+std::string problem_with_source(const strings& words, const restore_source& from) {
+  if (words.size() > 1) return "only one file can be restored, not " + words[1] + ", too";
+  if (!from.url.empty() && !words.empty()) return "a backup comes from a file or --from, not both";
+  if (!from.url.empty()) return from.secrets.empty() ? "--from needs --secrets FILE" : "";
+  if (!(from.secrets + from.cluster + from.taken).empty())
+    return "--secrets, --cluster and --taken need --from URL";
+  return words.empty() ? "there is no file to restore" : "";
+}
 
 int parse_flags(const strings& args, restore_flags& flags) {
   CLI::App app;
@@ -50,6 +69,10 @@ int parse_flags(const strings& args, restore_flags& flags) {
   app.allow_extras();
   app.add_option("--data-dir", flags.data_dir);
   app.add_option("--id", id);
+  app.add_option("--from", flags.source.url);
+  app.add_option("--secrets", flags.source.secrets);
+  app.add_option("--cluster", flags.source.cluster);
+  app.add_option("--taken", flags.source.taken);
   app.add_flag("--others-are-off", flags.others_are_off);
   app.add_flag("--help,-h", flags.help);
   try {
@@ -61,21 +84,20 @@ int parse_flags(const strings& args, restore_flags& flags) {
   const auto words = app.remaining();
   for (const auto& word : words)
     if (word.starts_with("-"))
-      return unknown_flag(word, {"--data-dir", "--id", "--others-are-off", "--help"},
+      return unknown_flag(word,
+                          {"--data-dir", "--id", "--others-are-off", "--from", "--secrets",
+                           "--cluster", "--taken", "--help"},
                           "blixard restore --help");
   const auto number = parse_unsigned(id, UINT64_MAX);
   if (!number)
     return complain(ctl_exit::usage, "--id: " + number.error().message,
                     "see blixard restore --help");
   flags.id = *number;
-  if (words.size() != 1 || flags.data_dir.empty() || flags.id == 0)
-    return complain(ctl_exit::usage,
-                    words.empty()      ? "there is no file to restore"
-                    : words.size() > 1 ? "only one file can be restored, not " + words[1] + ", too"
-                    : flags.data_dir.empty() ? "--data-dir is missing"
-                                             : "--id: a node's id cannot be 0",
-                    "see blixard restore --help");
-  flags.file = expand_home(words[0], home_directory());
+  auto problem = problem_with_source(words, flags.source);
+  if (problem.empty() && flags.data_dir.empty()) problem = "--data-dir is missing";
+  if (problem.empty() && flags.id == 0) problem = "--id: a node's id cannot be 0";
+  if (!problem.empty()) return complain(ctl_exit::usage, problem, "see blixard restore --help");
+  if (!words.empty()) flags.file = expand_home(words[0], home_directory());
   flags.data_dir = expand_home(flags.data_dir, home_directory());
   return 0;
 }
@@ -118,18 +140,12 @@ bool had_own_authority(const state::machine& machine) {
   return had;
 }
 
-int run(const restore_flags& flags) {
+int found_cluster(const restore_flags& flags, storage::file_system& fs, consensus::backup from) {
   const auto& dir = flags.data_dir;
-  if (const auto there = found_in(dir); !there.empty())
-    return complain(ctl_exit::failed, dir + " is not empty: it has " + there,
-                    "a backup is restored into an empty directory");
-  storage::posix_file_system fs;
-  auto from = consensus::read_backup(fs, flags.file);
-  if (!from) return complain(ctl_exit::failed, from.error().message);
-  const auto former = from->cluster;
-  const auto size = from->machine.size();
-  const bool signs = had_own_authority(from->machine);
-  const auto id = restore(fs, flags, std::move(*from));
+  const auto former = from.cluster;
+  const auto size = from.machine.size();
+  const bool signs = had_own_authority(from.machine);
+  const auto id = restore(fs, flags, std::move(from));
   if (!id) return complain(ctl_exit::failed, id.error().message);
   if (signs)
     if (const auto made = net::tls_folder{dir}.found(node_id{flags.id}); !made) {
@@ -150,6 +166,33 @@ int run(const restore_flags& flags) {
         "`sudo blixard init --data-dir %s` starts it as the service, on this host's address.\n",
         dir.c_str());
   return 0;
+}
+
+int run_from_target(const restore_flags& flags, storage::file_system& fs) {
+  const auto target = target_of(flags.source);
+  if (!target) return complain(ctl_exit::usage, target.error().message, target.error().hint);
+  auto fetched = fetch_state(*target, flags.source);
+  if (!fetched) return complain(ctl_exit::failed, fetched.error().message, fetched.error().hint);
+  if (const int code = found_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
+  std::printf(
+      "This is the state of %s. Its policies wait for their secrets: see `policy list`.\n"
+      "A VM whose disks are lost comes back from the target, once the node runs:\n"
+      "  blixard vm delete VM --now\n"
+      "  blixard disk delete DISK    (each one that was attached to it)\n"
+      "  blixard backup restore --vm VM --from %s --secrets FILE\n",
+      format_utc(fetched->taken_ms).c_str(), target->url.c_str());
+  return 0;
+}
+
+int run(const restore_flags& flags) {
+  if (const auto there = found_in(flags.data_dir); !there.empty())
+    return complain(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
+                    "a backup is restored into an empty directory");
+  storage::posix_file_system fs;
+  if (!flags.source.url.empty()) return run_from_target(flags, fs);
+  auto from = consensus::read_backup(fs, flags.file);
+  if (!from) return complain(ctl_exit::failed, from.error().message);
+  return found_cluster(flags, fs, std::move(*from));
 }
 
 }  // namespace
