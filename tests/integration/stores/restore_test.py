@@ -1,0 +1,175 @@
+#!/usr/bin/env python3
+"""Backups come back from their target: in a test, in another cluster, and when all hosts are gone."""
+import contextlib
+import pathlib
+import shutil
+import subprocess
+
+from backed_up import BackedUp, counting_disk, restic
+from api import Api
+from harness import BIN, Cluster, environment, eventually, is_alive, main, run
+
+FLAGS = ("--backend", "qemu", "--network", "off", "--disk", "20G", "--memory", "1G")
+HANGS = b"\xeb\xfe".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector that jumps to itself
+
+
+class Restore(BackedUp):
+    def setUp(self):
+        super().setUp()
+        self.secrets = self.restic.secrets
+        self.source = ("--from", str(self.target), "--secrets", str(self.secrets))
+
+    def host(self, name):
+        """A cluster of one node, in a folder of that name."""
+        cluster = Cluster(self.folder / name, FLAGS, self.restic.env)
+        cluster.folder.mkdir(exist_ok=True)
+        self.clusters.append(cluster)
+        node = cluster.add()
+        cluster.wait_ready()
+        eventually("level 2", lambda: node.ok("cluster", "status")["level"] >= 2)
+        return node
+
+    def create(self, node, name, disk, *flags):
+        (self.folder / name).write_bytes(disk.ljust(counting_disk.BYTES, b"\0"))
+        node.ok("image", "add", name, str(self.folder / name))
+        node.ok("vm", "create", name, "--image", name, "--memory", "32M", "--label", "env=prod", *flags)
+
+    def said(self, node, vm):
+        code, answer = node.ctl("vm", "logs", vm, "-n", "100000")
+        return counting_disk.said(answer["result"]["lines"]) if code == 0 else []
+
+    def counts(self, node, vm):
+        return eventually(f"{vm} counts", lambda: self.said(node, vm))
+
+    def events(self, node, kind):
+        return [e["text"] for e in node.ok("event", "list", "--kind", kind)["events"]]
+
+    def has_only(self, node, *vms):
+        """No other VM, and nothing that a restore or a test has on its way."""
+        def there():
+            return ([vm["name"] for vm in node.ok("vm", "list")["vms"]], node.ok("task", "list")["tasks"],
+                    [i["name"] for i in node.ok("image", "list")["images"] if i["name"].startswith("backup-")],
+                    [d["name"] for d in node.ok("disk", "list")["disks"] if "backup-test" in d["name"]],
+                    list(node.data.glob("images/job-*")))
+        eventually(lambda: f"only {vms}: {there()}", lambda: there() == (list(vms), [], [], [], []))
+        self.assertEqual(node.ok("trash", "list")["vms"], [])
+
+    def test_all_hosts_are_gone_and_only_the_target_and_its_passphrase_are_left(self):
+        first = self.host("first")
+        self.create(first, "web", counting_disk.image(), "--stopped")
+        first.ok("disk", "create", "data", "--size", "1M")
+        first.ok("disk", "attach", "data", "web")
+        first.ok("vm", "start", "web")
+        first.ok("kv", "put", "motd", "hello")
+        was, before = first.ok("vm", "show", "web"), max(self.counts(first, "web"))
+        first.ok(*self.policy())
+        first.ok("policy", "set", "nightly", "--test", "on", "--expect", "done 0", "--cluster-state", "on")
+        first.ok("policy", "run", "nightly")
+        passed = eventually("the night's test", lambda: self.events(first, "vm.backup_test_passed"), 180)
+        self.assertIn("'done 0' appeared on the console", passed[0])
+        eventually("the state is stored", lambda: len(list(self.target.glob("clusters/*/snapshots"))) == 2, 120)
+        self.has_only(first, "web")
+        first.end()
+        shutil.rmtree(first.data)
+        (store,) = self.target.glob("default/web.*")
+        (self.folder / "kept.qcow2").write_bytes(restic.by_hand(store, "dump", "latest", "/disk.qcow2"))
+        subprocess.run(["qemu-img", "convert", "-O", "raw", "kept.qcow2", "kept"], cwd=self.folder, check=True)
+        kept = counting_disk.counted((self.folder / "kept").read_bytes())
+        self.assertGreaterEqual(kept, before)
+
+        def is_back(node):
+            self.assertEqual(self.counts(node, "web")[0], kept + 1)
+            now = node.ok("vm", "show", "web")
+            for same in "uuid", "labels", "memory_bytes":
+                self.assertEqual(now[same], was[same], same)
+            self.assertEqual(now["nics"][0]["address"], was["nics"][0]["address"])
+            self.assertEqual([d["name"] for d in now["disks"]], [d["name"] for d in was["disks"]])
+
+        # In a cluster that has never seen it, by the API.
+        other = self.host("other")
+        self.assertIn("knows no target", self.refusal(other, "backup", "restore", "--vm", "web"))
+        wrong = self.folder / "wrong"
+        wrong.write_text("RESTIC_PASSWORD=another\n")
+        self.assertIn("the passphrase does not open",
+                      self.refusal(other, "backup", "restore", "--vm", "web", *self.source[:3], str(wrong)))
+        api = Api(other.url)
+        self.addCleanup(api.close)
+        made = api.ok("backup/restore", vm="web", secrets=self.secrets.read_text(), **{"from": str(self.target)})
+        self.assertEqual(made["name"], "web")
+        is_back(other)
+        self.assertNotIn(restic.PASSPHRASE, other.log())
+        other.end()
+
+        # The cluster itself, as apps/BACKUPS.md has it.
+        data = str(self.folder / "again" / "node1")
+        code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
+        self.assertEqual((code, "the passphrase does not open" in err), (1, True), err)
+        (self.folder / "again").mkdir(exist_ok=True)
+        code, out, err = run("restore", *self.source, "--data-dir", data, "--others-are-off")
+        self.assertEqual((code, "1 keys and " in out), (0, True), out + err)
+        again = self.host("again")
+        self.assertEqual(again.ok("kv", "get", "motd")["value"], "hello")
+        again.ok("policy", "set", "nightly", "--secrets", str(self.secrets))
+        self.assertIn("VM 'web' exists", self.refusal(again, "backup", "restore", "--vm", "web"))
+        again.ok("vm", "delete", "web", "--now")
+        again.ok("wait", "vm", "web", "--for", "deleted")
+        again.ok("disk", "delete", "data")
+        again.ok("backup", "restore", "--vm", "web")
+        is_back(again)
+
+    def test_a_backup_that_is_of_no_use_fails_its_test_and_no_test_leaves_anything(self):
+        node = self.host("only")
+        self.create(node, "web", HANGS)
+        node.ok("wait", "vm", "web")
+        node.ok("vm", "stop", "web", "--force")
+        node.ok("wait", "vm", "web", "--for", "stopped")
+        node.ok(*self.policy())
+        node.ok("backup", "run", "web")
+        self.assertIn("has failed its test: no agent answered and 'login:' did not appear on the console within 1 s",
+                      self.refusal(node, "backup", "test", "web", "--within", "1"))
+        self.has_only(node, "web")
+
+        # Its VM has a card that leads nowhere, and goes when the node has died in the midst of it.
+        client = subprocess.Popen([BIN, "ctl", "--connect", node.address, "backup", "test", "web"], env=environment(),
+                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.addCleanup(client.wait)
+        self.addCleanup(client.kill)
+        test = eventually("its VM runs", lambda: next((vm for vm in node.ok("vm", "list")["vms"] if vm["pid"]), None))
+        self.assertEqual((test["nics"], test["labels"]), ([], {}))
+        words = pathlib.Path(f"/proc/{test['pid']}/cmdline").read_text().split("\0")
+        self.assertIn("virtio-net-pci,mac=" + node.ok("vm", "show", "web")["nics"][0]["mac"], words)
+        self.assertNotIn("-netdev", words)
+        node.kill()
+        node.start()
+        self.clusters[0].wait_ready()
+        self.has_only(node, "web")
+        self.assertFalse(is_alive(test["pid"]))
+
+        # No room is no bad backup.
+        node.ok("quota", "set", "default", "--vms", "1")
+        self.assertIn("could not be tested", self.refusal(node, "backup", "test", "web"))
+        node.ok("quota", "delete", "default")
+        self.assertEqual(len(self.events(node, "vm.backup_test_failed")), 1)
+
+        # A disk that names a file of the host.
+        (store,) = self.target.glob("default/web.*")
+        stage = self.folder / "stage"
+        restic.by_hand(store, "restore", "latest", "--target", str(stage))
+        subprocess.run(["qemu-img", "rebase", "-u", "-F", "raw", "-b", self.folder / "web", stage / "disk.qcow2"],
+                       check=True)
+        packs = list(store.glob("data/*/*"))
+        with contextlib.chdir(stage):
+            restic.by_hand(store, "backup", "--tag", "good,taken=1000,bytes=1000000", ".")
+        restore = ("backup", "restore", "--vm", "web", "--as", "web2")
+        self.assertIn("the backup is damaged", self.refusal(node, *restore, "--taken", "1970"))
+
+        # A store whose data is damaged.
+        for pack in packs:
+            pack.chmod(0o600)
+            pack.write_bytes(bytes(b ^ 1 for b in pack.read_bytes()))
+        self.assertRegex(self.refusal(node, "backup", "test", "web"), "has failed its test: .* damaged")
+        self.has_only(node, "web")
+
+
+if __name__ == "__main__":
+    main()
