@@ -39,7 +39,7 @@ struct node_contents {
     add("still runs ", running, "");
     add("has disks of ", disks, "");
     add("has the only copy of the deleted ", deleted,
-        ", which `vm undelete` then cannot bring back");
+        ", which `vm undelete NAME` then cannot bring back");
     return out;
   }
 };

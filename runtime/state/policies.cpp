@@ -279,7 +279,7 @@ void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answ
         (request.name().empty() ? "no policy backs up "
                                 : "policy " + quote(request.name()) + " does not back up ") +
             label,
-        "see `policy list`; `backup create` writes a backup into a file");
+        "see `policy list`; `backup create VM FILE` writes a backup into a file");
   if (is_unused(*vm))
     return refuse(answer, errc::invalid_state, label + " has not used its disk yet");
   for (const auto* policy : found)
