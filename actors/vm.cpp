@@ -50,7 +50,9 @@ vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_facts&
       kept_(facts, supervisor),
       encodes_(facts.registry->counter<metric::raft_command_encodes>()),
       lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()),
-      unwell_count_(facts.registry->gauge<metric::vm_unwell>()) {
+      unwell_count_(facts.registry->gauge<metric::vm_unwell>()),
+      suspended_count_(facts.registry->gauge<metric::vm_suspended>()),
+      suspended_bytes_(facts.registry->gauge<metric::vm_suspended_bytes>()) {
   set_exception_handler(must_not_throw("vm"));
   auto& r = *facts.registry;
   for (int p = 0; p < pb::Phase_ARRAYSIZE; ++p)
@@ -334,6 +336,14 @@ void vm_manager::account(const pb::VmReport_One& r) {
            (r.phase() == pb::PHASE_RUNNING && r.health() != pb::HEALTH_STARTING))
     unwell_.erase(id);
   unwell_count_.set(unwell_.size());
+  if (r.memory().step() == pb::MemoryReport::SAVED)
+    suspended_[id] = r.memory().bytes();
+  else if (suspended_.erase(id) == 0)
+    return;
+  std::uint64_t saved_bytes = 0;
+  for (const auto& each : suspended_) saved_bytes += each.second;
+  suspended_count_.set(suspended_.size());
+  suspended_bytes_.set(saved_bytes);
 }
 
 void vm_manager::logs(const logs_request& r) {

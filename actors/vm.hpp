@@ -95,11 +95,14 @@ class vm_manager final : public vm_actor::base {
   std::map<vm_id, pb::Phase> phases_;  // as last reported
   std::vector<metrics::gauge> by_phase_;
   std::set<vm_id> unwell_;
+  std::map<vm_id, std::uint64_t> suspended_;  // bytes of saved memory
   std::vector<metrics::histogram> durations_;
   std::vector<metrics::counter> failures_;
   metrics::counter encodes_;
   metrics::gauge lease_remaining_;
   metrics::gauge unwell_count_;
+  metrics::gauge suspended_count_;
+  metrics::gauge suspended_bytes_;
   std::vector<metrics::registry::binding> bindings_;
 };
 

@@ -25,11 +25,17 @@ verdict judge(vm_operation what, const pb::VmReport_One& r) {
       done = paused;
       break;
     case vm_operation::resume:
-      if (paused && refused) return verdict::failed;
+      if ((paused && refused) || r.memory().step() == pb::MemoryReport::NOT_LOADED)
+        return verdict::failed;
       done = running;
       break;
-    case vm_operation::stop:
     case vm_operation::suspend:
+      done = r.phase() == pb::PHASE_STOPPED;
+      if (r.memory().step() == pb::MemoryReport::NOT_SAVED ||
+          (done && r.memory().step() != pb::MemoryReport::SAVED))
+        return verdict::failed;
+      break;
+    case vm_operation::stop:
       done = r.phase() == pb::PHASE_STOPPED;
       break;
     case vm_operation::remove:
@@ -47,12 +53,15 @@ std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm
     case pb::DESIRED_DELETED:
       return vm_operation::remove;
     case pb::DESIRED_STOPPED:  // one that finished has nobody to stop it
-      return fresh || vm.phase() == pb::PHASE_STOPPED ? std::nullopt
-                                                      : std::optional{vm_operation::stop};
+      if (fresh || vm.phase() == pb::PHASE_STOPPED) return std::nullopt;
+      return vm.has_suspension() ? vm_operation::suspend : vm_operation::stop;
     case pb::DESIRED_PAUSED:
       return fresh ? (found ? vm_operation::adopt : vm_operation::start) : vm_operation::pause;
     case pb::DESIRED_RUNNING:
+      if (vm.has_suspension() && !found) return vm_operation::resume;
       if (fresh) return found ? vm_operation::adopt : vm_operation::start;
+      if (before.desired == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_RUNNING)
+        return std::nullopt;  // it could not be suspended
       if (before.desired == pb::DESIRED_STOPPED) return vm_operation::start;
       if (vm.restarts() > before.restarts) return vm_operation::restart;
       return before.desired == pb::DESIRED_PAUSED ? vm_operation::resume : vm_operation::start;

@@ -1,6 +1,7 @@
 // What a VM as the cluster knows it says about its saved memory (runtime/state/suspension.hpp).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 #include "messages/cluster.pb.h"
@@ -15,6 +16,13 @@ namespace blixard {
 /// Its node is to save its memory instead of shutting it down, or has done so.
 [[nodiscard]] inline bool is_to_be_suspended(const pb::Vm& vm) noexcept {
   return vm.has_suspension() && vm.desired() == pb::DESIRED_STOPPED;
+}
+
+/// Whether it is in one of the phases that a list asks for, if that asks for any.
+[[nodiscard]] inline bool is_in_phases(const pb::Vm& vm, const pb::VmList& list) noexcept {
+  if (list.phases().empty() && !list.suspended()) return true;
+  if (is_suspended(vm)) return list.suspended();
+  return std::ranges::find(list.phases(), vm.phase()) != list.phases().end();
 }
 
 /// Which run of a VM a memory was saved of.

@@ -145,6 +145,7 @@ tl::expected<std::string, error> guard::prepare_place() {
     fitter_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
     move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
+    keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes);
     state_.halted = plan_.incoming;
   }
   if (!plan_.copied.folders.empty()) {
@@ -255,6 +256,7 @@ void guard::turn() {
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
   if (memory_ && !frozen_ && !child_ended_) on_memory();
+  if (keeper_ && !frozen_ && !child_ended_) keep_memory();
 }
 
 void guard::on_monitor() {
@@ -403,6 +405,10 @@ void guard::await_signal() {
 }
 
 void guard::ask_to_stop() {
+  if (state_.stopping && suspends_with_host()) {
+    ask_again_ms_ = now_ms() + signal_grace_ms;  // whether that has failed
+    return;
+  }
   asked_ = true;
   if (monitor_) {
     monitor_->press_power_button();
@@ -419,6 +425,35 @@ void guard::ask_to_stop() {
   ask_again_ms_ = UINT64_MAX;
 }
 
+/// Whether the guest is left with its memory in the file, instead of being shut down.
+bool guard::suspends_with_host() {
+  using step = kept_memory::step;
+  if (!keeper_ || asked_) return false;
+  if (keeper_->may_be_ended())
+    kill_vm(ended_by::command, "it stays suspended, since " + stop_cause_);
+  const auto& kept = state_.kept;
+  if (kept.is == step::loading || kept.is == step::saving || kept.is == step::saved) return true;
+  if (kept.is == step::not_saved && kept.order == 0) return false;
+  // The supervisor writes there what `vm set` has said since the start.
+  const auto plan = read_file(name_of::spec).and_then(decode_plan);
+  if (!(plan ? *plan : plan_).suspends_with_host) return false;
+  keeper_->save(0, guest_ms());
+  return true;
+}
+
+void guard::keep_memory() {
+  using step = kept_memory::step;
+  const auto was = state_.kept.is;
+  if (!keeper_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->lets_run()))) return;
+  const auto& kept = state_.kept;
+  if (kept.is == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
+  if (kept.is == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + kept.why);
+  if (kept.is != was && kept.is == step::not_saved) console_->note("not suspended: " + kept.why);
+  if (kept.is != was && kept.is == step::resumed) console_->note("resumed with its saved memory");
+  on_memory();
+  publish(false);
+}
+
 void guard::on_stop_timer() {
   if (now_ms() >= stop_deadline_ms_) {
     stop_deadline_ms_ = UINT64_MAX;
@@ -432,7 +467,7 @@ int guard::wait_ms() const {
   const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
   auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
   if (memory_ && !frozen_ && !killed_by_)
-    for (const auto due : {memory_->deadline(), move_->deadline()})
+    for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline()})
       if (due) next = std::min(next, *due + stood_ms_);
   if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
   if (next == UINT64_MAX) return -1;
@@ -478,6 +513,7 @@ void guard::conclude() {
     complain("some processes of the VM could not be killed");
   drain(output_, *console_, 64 * limits::MiB);
   drain(error_out_, *errors_, limits::MiB);
+  if (keeper_) keeper_->qemu_ended();
   close_disks();
   describe_end();
   console_->note("end: " + state_.reason);

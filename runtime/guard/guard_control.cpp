@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "runtime/base/system.hpp"
+#include "runtime/base/units.hpp"
 #include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/files.hpp"
 #include "runtime/guard/guard_impl.hpp"
@@ -105,6 +106,7 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
   constexpr std::string_view decided = "decide ";
   constexpr std::string_view fit = "disks ";
   constexpr std::string_view unplug = "unplug ";
+  constexpr std::string_view suspend = "suspend ";
   if (command.starts_with(decided)) {
     decide(command.substr(decided.size()));
   } else if (child_ended_) {
@@ -115,6 +117,11 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
     if (!fitted) complain(fitted.error().message);
   } else if (command.starts_with(unplug)) {
     if (fitter_) fitter_->unplug(command.substr(unplug.size()), guest_ms());
+  } else if (command.starts_with(suspend)) {
+    if (keeper_)
+      keeper_->save(parse_unsigned(command.substr(suspend.size())).value_or(0), guest_ms());
+  } else if (command == "unsuspend") {
+    if (keeper_) keeper_->cancel();
   } else if (command == "close") {
     if (disks_) disks_->close();
   } else if (command == "kill") {

@@ -19,6 +19,7 @@
 #include "runtime/guard/guard_disks.hpp"
 #include "runtime/guard/guard_move.hpp"
 #include "runtime/guard/lease_watch.hpp"
+#include "runtime/guard/memory_keeper.hpp"
 #include "runtime/guard/memory_stream.hpp"
 #include "runtime/guard/monitor.hpp"
 #include "runtime/guard/record.hpp"
@@ -57,6 +58,8 @@ class guard {
   void begin_stop(int signal);
   void await_signal();
   void ask_to_stop();
+  [[nodiscard]] bool suspends_with_host();
+  void keep_memory();
   void on_stop_timer();
   [[nodiscard]] int wait_ms() const;
   void on_control(int fd);
@@ -103,6 +106,7 @@ class guard {
   std::optional<disk_fitter> fitter_;     // where there is a monitor
   std::optional<memory_stream> memory_;   // the same
   std::optional<guard_move> move_;        // the same
+  std::optional<memory_keeper> keeper_;   // the same
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;

@@ -13,6 +13,8 @@ using nlohmann::json;
 
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
+constexpr std::array kept_names{"none",    "saving",  "saved",     "not_saved",
+                                "loading", "resumed", "not_loaded"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>
@@ -61,6 +63,20 @@ copied_disks copied_in(const json& j) {
       j.at("owner").get<std::string>(),
       whole(j, "lag_seconds", std::uint32_t{0}),
       {tls.at(0).get<std::string>(), tls.at(1).get<std::string>(), tls.at(2).get<std::string>()}};
+}
+
+json json_of(const kept_memory& k) {
+  return {{"is", kept_names.at(static_cast<std::size_t>(k.is))},
+          {"order", k.order},
+          {"bytes", k.bytes},
+          {"why", k.why}};
+}
+
+kept_memory kept_in(const json& j) {
+  using step = kept_memory::step;
+  return {by_name<step>(kept_names, j.value("is", "")).value_or(step::none),
+          whole(j, "order", std::uint64_t{0}), whole(j, "bytes", std::uint64_t{0}),
+          j.value("why", "")};
 }
 
 json json_of(const memory_state& m) {
@@ -116,6 +132,8 @@ std::string encode(const launch_plan& p) {
                    {"ready_text", p.ready_text},
                    {"stop_timeout_ms", p.stop_timeout_ms},
                    {"guard_qmp", p.guard_qmp},
+                   {"resumes", p.resumes},
+                   {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
                    {"network_space", p.network_space},
                    {"disks", p.disks},
@@ -158,6 +176,7 @@ std::string encode(const guard_state& s) {
                    {"halted", s.halted},
                    {"frozen", s.frozen},
                    {"pauses", s.pauses},
+                   {"kept", json_of(s.kept)},
                    {"wish", s.wish},
                    {"copies", s.copies},
                    {"plugs", s.plugs},
@@ -204,6 +223,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.ready_text = j.value("ready_text", "");
   p.stop_timeout_ms = whole(j, "stop_timeout_ms", std::uint64_t{0});
   p.guard_qmp = j.value("guard_qmp", false);
+  p.resumes = j.value("resumes", false);
+  p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
   p.network_space = j.value("network_space", std::string{});
   p.disks = j.value("disks", std::vector<std::string>{});
@@ -246,6 +267,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.halted = j.value("halted", false);
   s.frozen = j.value("frozen", false);
   s.pauses = j.value("pauses", false);
+  if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
   s.wish = j.value("wish", "");
   s.copies = j.value("copies", "");
   s.plugs = j.value("plugs", false);

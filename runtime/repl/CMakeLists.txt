@@ -13,7 +13,7 @@ blixard_library(repl
      several.cpp tools.cpp"
     "guest.cpp guest_steps.cpp vm_health.cpp"
     "backup_archive.cpp backup_stream.cpp backup_taking.cpp"
-    "trash.cpp undrain.cpp verify.cpp vm_cpu.cpp vm_move.cpp"
+    "suspension.cpp trash.cpp undrain.cpp verify.cpp vm_cpu.cpp vm_move.cpp"
     "backup_fetch.cpp returning.cpp"
     "removal.cpp rule.cpp sums.cpp task.cpp tasks.cpp text_table.cpp"
     "next_start.cpp same_vm.cpp snapshot.cpp vm_create.cpp vm_network.cpp vm_show.cpp words.cpp"

@@ -9,6 +9,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/suspension.hpp"
 #include "runtime/repl/text_table.hpp"
 
 namespace blixard::repl {
@@ -217,7 +218,7 @@ command_result result_of_text(std::string text) {
 std::string phase_of(const command_result& r) {
   if (r.failure.code == errc::not_found) return "deleted";
   if (!r.ok() || !r.answer || !r.answer->has_vm()) return {};
-  return phase_name(r.answer->vm().phase());
+  return shown_phase(r.answer->vm());
 }
 
 std::string reason_of(const command_result& r) {

@@ -165,6 +165,8 @@ constexpr std::array rows{
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.stop_timeout_seconds(), t.stop_timeout_seconds());
         }},
+    row{"--on-host-stop",
+        [](const vm_spec& a, const vm_spec& t) { return a.on_host_stop() == t.on_host_stop(); }},
     row{"--port", [](const vm_spec& a, const vm_spec& t) { return has_all(t.ports(), a.ports()); }},
     row{"--publish",
         [](const vm_spec& a, const vm_spec& t) { return has_all(t.publish(), a.publish()); }},

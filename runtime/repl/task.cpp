@@ -11,6 +11,7 @@
 #include "runtime/repl/node_names.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/suspension.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -41,6 +42,7 @@ tl::expected<void, error> check_size(const request& r) {
 /// What a VM is when the command is done, for those that a person waits for; empty: at once.
 std::string_view settled_phase(const invocation& inv) {
   if (inv.spec->verb == "pause") return "paused";
+  if (inv.spec->verb == "suspend") return suspended_phase;
   if (inv.spec->verb == "resume") return "running";
   return {};
 }
@@ -242,16 +244,30 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
 task::step task::on_settling_reply(command_result r, task_clock now) {
   const auto wanted = settled_phase(inner_);
   const auto phase = phase_of(r);
+  if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
+    r.failure.hint = "members may run an earlier release: `cluster status` says which";
   if (!applied_ && (!r.ok() || wanted.empty() || who_ == asker::program))
     return finish(std::move(r));
   if (!applied_) index_ = r.index;
+  const auto& vm = r.answer ? r.answer->vm() : pb::Vm::default_instance();
+  if (const auto failure = suspension_failure(vm, index_)) return finish(result_of(*failure));
   if (phase == wanted) {
+    auto note = lost_memory_note(vm, index_);
     r.index = index_;
-    return finish(std::move(r));
+    auto end = finish(std::move(r));
+    end.note = std::move(note);
+    return end;
+  }
+  // Memory takes its time: the wait lasts for as long as it gets on.
+  if (auto how_far = suspension_text(vm); how_far != seen_reason_ && !outer_.has("--timeout")) {
+    seen_reason_ = std::move(how_far);
+    timeout_ms_ = std::max(timeout_ms_, default_wait_ms);
+    deadline_ms_ = now.mono_ms + timeout_ms_;
   }
   const auto& name = inner_.args[0];
   const bool ended = phase == "stopped" || phase == "failed" || phase == "deleted";
-  if (applied_ && ended)
+  const bool was_taken_back = wanted == suspended_phase && !phase.empty() && !vm.has_suspension();
+  if (applied_ && (ended || was_taken_back))
     return finish(
         result_of(make_error(errc::invalid_state, name + " is now " + phase, says_more(inner_))));
   applied_ = true;

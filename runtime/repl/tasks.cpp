@@ -34,14 +34,14 @@ constexpr std::array task_list_flags{
               .value = "NODE",
               .help = "only those that this node takes part in",
               .kind = completes::node},
-    flag_spec{
-        .name = "--kind",
-        .value = "KIND",
-        .help = "only those of this kind",
-        .kind = completes::choice,
-        .repeated = true,
-        .choices =
-            "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test"},
+    flag_spec{.name = "--kind",
+              .value = "KIND",
+              .help = "only those of this kind",
+              .kind = completes::choice,
+              .repeated = true,
+              .choices =
+                  "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
+                  "suspend|resume"},
     limit,
     after,
     stale};

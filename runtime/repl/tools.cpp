@@ -24,7 +24,7 @@ constexpr std::array file_arg{arg_spec{.name = "FILE", .kind = completes::file}}
 constexpr std::array filter_arg{arg_spec{.name = "FILTER", .optional = true}};
 constexpr std::array vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::string_view phases =
-    "pending|scheduled|starting|running|paused|stopping|stopped|failed|deleted";
+    "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleted";
 constexpr std::array watch_flags{
     flag_spec{.name = "-n", .value = "S", .help = "seconds between two runs [2]"}};
 constexpr std::array wait_flags{

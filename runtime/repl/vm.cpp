@@ -7,6 +7,7 @@
 
 #include "messages/labels.hpp"
 #include "messages/limits.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/figures.hpp"
@@ -15,6 +16,7 @@
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/suspension.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
 #include "runtime/repl/vm_flags.hpp"
@@ -30,7 +32,7 @@ constexpr std::array vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::array vms_arg{arg_spec{.name = "NAME", .kind = completes::vm, .several = true}};
 constexpr std::array new_vm_arg{arg_spec{.name = "NAME", .kind = completes::name}};
 constexpr std::string_view listed_phases =
-    "pending|scheduled|starting|running|paused|stopping|stopped|failed|deleting";
+    "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleting";
 constexpr flag_spec by_label{
     .name = "--label",
     .value = "K=V",
@@ -50,6 +52,7 @@ constexpr std::array delete_flags{
 constexpr std::array start_flags{
     flag_spec{.name = "--accept-loss",
               .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
+    flag_spec{.name = "--discard-memory", .help = "boot a suspended VM, as after a power cut"},
     by_label, tenant};
 constexpr std::array list_flags{
     with_label,
@@ -96,6 +99,7 @@ result act(const invocation& i, const request_context& c) {
   action.set_action(Kind);
   action.set_force(i.has("--force"));
   action.set_accept_loss(i.has("--accept-loss"));
+  action.set_discard_memory(i.has("--discard-memory"));
   action.set_keep_disks(i.has("--keep-disk"));
   action.set_now(i.has("--now"));  // as members of earlier releases do anyway
   return propose(frame_kind::command, command, c);
@@ -108,7 +112,12 @@ checked fill_list(const invocation& i, pb::VmList& list) {
     if (!node) return at_flag("--node", node.error());
     list.set_node(*node);
   }
-  for (const auto& name : i.values("--phase")) list.add_phases(phase_of_name(name));
+  for (const auto& name : i.values("--phase")) {
+    if (name == suspended_phase)
+      list.set_suspended(true);
+    else
+      list.add_phases(phase_of_name(name));
+  }
   if (auto ok = add_constraints(i, "--label", *list.mutable_labels()); !ok) return ok;
   const auto limit = limit_flag(i);
   if (!limit) return tl::unexpected(limit.error());
@@ -237,11 +246,9 @@ void build::drop_unlisted(const invocation& list, pb::VmItems& items) {
   pb::VmList wanted;
   if (!fill_list(list, wanted)) return;  // nothing was asked then
   const auto is_other = [&](const pb::Vm& vm) {
-    const auto& phases = wanted.phases();
     return (wanted.node() != 0 && wanted.node() != vm.node()) ||
            (!wanted.tenant().empty() && wanted.tenant() != vm.spec().tenant()) ||
-           (!phases.empty() && std::ranges::find(phases, vm.phase()) == phases.end()) ||
-           !satisfies(vm.spec().labels(), wanted.labels());
+           !is_in_phases(vm, wanted) || !satisfies(vm.spec().labels(), wanted.labels());
   };
   auto& vms = *items.mutable_vms();
   vms.erase(std::remove_if(vms.begin(), vms.end(), is_other), vms.end());
@@ -285,46 +292,47 @@ std::vector<view> vm_views() {
 
 const noun& vm_noun() {
   static const noun all{
-      .commands = {command_spec{"vm", "create", new_vm_arg, create_flags(),
-                                "create a VM, place it and start it",
-                                "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
-                                make_vm_creation},
-                   command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs",
-                                "vm start web", action::several, act<pb::VM_START>},
-                   command_spec{"vm", "stop", vms_arg, stop_flags, "shut VMs down",
-                                "vm stop web db", action::several, act<pb::VM_STOP>},
-                   command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs where they are",
-                                "vm restart web", action::several, act<pb::VM_RESTART>},
-                   command_spec{"vm", "pause", vms_arg, vm_flags, "pause VMs", "vm pause web",
-                                action::several, act<pb::VM_PAUSE>},
-                   command_spec{"vm", "resume", vms_arg, vm_flags, "continue paused VMs",
-                                "vm resume web", action::several, act<pb::VM_RESUME>},
-                   command_spec{"vm", "set", vm_arg, set_flags(),
-                                "change a VM: at once, or from its next start on",
-                                "vm set db --memory 2G", action::request, vm_set, make_vm_setting},
-                   command_spec{"vm", "move", vm_arg, move_flags,
-                                "move a VM to another node, while it runs if it can",
-                                "vm move db --to 2", action::request, vm_move, make_move},
-                   command_spec{"vm", "delete", vms_arg, delete_flags,
-                                "delete VMs, with their own disks", "vm delete web",
-                                action::several, act<pb::VM_DELETE>},
-                   command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
-                                "take a deleted VM back from the trash, with its disks",
-                                "vm undelete db", action::request, vm_undelete},
-                   command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
-                                action::request, vm_list, make_sorted_list},
-                   command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
-                                "vm show web", action::request, vm_show, make_vm_showing},
-                   vm_top_command(), vm_figures_command(),
-                   command_spec{"vm", "logs", vm_arg, logs_flags,
-                                "print the last lines of a VM's console", "vm logs web -n 20",
-                                action::follow, vm_logs},
-                   command_spec{"vm", "console", vm_arg, console_flags,
-                                "open the console of a VM; Ctrl-] leaves it", "vm console web",
-                                action::console},
-                   command_spec{"vm", "explain", vm_arg, explain_flags,
-                                "say why a VM runs where it runs, or nowhere", "vm explain web",
-                                action::request, vm_explain}},
+      .commands =
+          {command_spec{"vm", "create", new_vm_arg, create_flags(),
+                        "create a VM, place it and start it",
+                        "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
+                        make_vm_creation},
+           command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
+                        action::several, act<pb::VM_START>},
+           command_spec{"vm", "stop", vms_arg, stop_flags, "shut VMs down", "vm stop web db",
+                        action::several, act<pb::VM_STOP>},
+           command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs where they are",
+                        "vm restart web", action::several, act<pb::VM_RESTART>},
+           command_spec{"vm", "pause", vms_arg, vm_flags, "pause VMs", "vm pause web",
+                        action::several, act<pb::VM_PAUSE>},
+           command_spec{"vm", "suspend", vms_arg, vm_flags, "save the memory of VMs, and stop them",
+                        "vm suspend web", action::several, act<pb::VM_SUSPEND>},
+           command_spec{"vm", "resume", vms_arg, vm_flags, "continue paused or suspended VMs",
+                        "vm resume web", action::several, act<pb::VM_RESUME>},
+           command_spec{"vm", "set", vm_arg, set_flags(),
+                        "change a VM: at once, or from its next start on", "vm set db --memory 2G",
+                        action::request, vm_set, make_vm_setting},
+           command_spec{"vm", "move", vm_arg, move_flags,
+                        "move a VM to another node, while it runs if it can", "vm move db --to 2",
+                        action::request, vm_move, make_move},
+           command_spec{"vm", "delete", vms_arg, delete_flags, "delete VMs, with their own disks",
+                        "vm delete web", action::several, act<pb::VM_DELETE>},
+           command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
+                        "take a deleted VM back from the trash, with its disks", "vm undelete db",
+                        action::request, vm_undelete},
+           command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
+                        action::request, vm_list, make_sorted_list},
+           command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
+                        "vm show web", action::request, vm_show, make_vm_showing},
+           vm_top_command(), vm_figures_command(),
+           command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
+                        "vm logs web -n 20", action::follow, vm_logs},
+           command_spec{"vm", "console", vm_arg, console_flags,
+                        "open the console of a VM; Ctrl-] leaves it", "vm console web",
+                        action::console},
+           command_spec{"vm", "explain", vm_arg, explain_flags,
+                        "say why a VM runs where it runs, or nowhere", "vm explain web",
+                        action::request, vm_explain}},
       .views = vm_views()};
   return all;
 }

@@ -83,7 +83,7 @@ constexpr std::uint32_t newer_flags_level = 2;
 bool has_newer_flags(const invocation& i) {
   return std::ranges::any_of(i.flags, [](const auto& flag) {
     return flag.first == "--after" || flag.first == "--spread" || flag.first == "--cpu" ||
-           flag.first.starts_with("--health");
+           flag.first == "--on-host-stop" || flag.first.starts_with("--health");
   });
 }
 

@@ -10,6 +10,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/image.hpp"
+#include "runtime/repl/suspension.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_network.hpp"
@@ -119,6 +120,11 @@ constexpr std::array all_flags{
     flag_spec{.name = "--stop-timeout",
               .value = "S",
               .help = "seconds to shut down [90]; at most 30 min if its host shuts down"},
+    flag_spec{.name = "--on-host-stop",
+              .value = "WHAT",
+              .help = "what it does when its host shuts down [move]",
+              .kind = completes::choice,
+              .choices = "move|suspend|shutdown"},
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
               .help = "forward a port of its node to the VM",
@@ -217,6 +223,7 @@ constexpr std::array changing_flags{
     health_boot,
     no_health,
     as_created("--stop-timeout"),
+    as_created("--on-host-stop"),
     as_created("--kernel"),
     as_created("--initrd"),
     as_created("--append"),
@@ -506,6 +513,7 @@ checked fill_after(const invocation& i, pb::VmSpec& spec) {
 
 checked fill_policy(const invocation& i, pb::VmSpec& spec) {
   if (i.has("--no-preempt")) spec.set_not_preemptible(true);
+  if (const auto what = i.value("--on-host-stop")) spec.set_on_host_stop(host_stop_of_name(*what));
   return put_number(i, "--priority", {0, 1000}, [&](auto n) { spec.set_priority(n); })
       .and_then([&] { return fill_after(i, spec); })
       .and_then([&] { return fill_restart(i, spec); })

@@ -44,6 +44,7 @@ constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumb
                                  given{"--copy-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},
                                  given{"--after", pb::VmSpec::kAfterFieldNumber},
+                                 given{"--on-host-stop", pb::VmSpec::kOnHostStopFieldNumber},
                                  given{"--no-after", pb::VmSpec::kAfterFieldNumber},
                                  given{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
 constexpr std::array placement_fields{

@@ -5,6 +5,7 @@
 #include "messages/doubt.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
@@ -16,6 +17,7 @@
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/policy.hpp"
 #include "runtime/repl/shapes.hpp"
+#include "runtime/repl/suspension.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_cpu.hpp"
@@ -51,7 +53,7 @@ class vm_rows {
     for (const auto* vm : vms) {
       const auto failures = vm->restarts() + vm->crashes();
       rows_.push_back(
-          {shown_name(vm->spec()), phase_name(vm->phase()),
+          {shown_name(vm->spec()), shown_phase(*vm),
            dash_if(vm->health() == pb::HEALTH_UNKNOWN, std::string{health_name(vm->health())}),
            dash_if(vm->node() == 0, names.of(vm->node())),
            dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
@@ -134,6 +136,8 @@ std::string why_text(const pb::Vm& vm) {
   if (!vm.health_reason().empty()) return vm.health_reason();
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PENDING)
     return "no node has room for it yet";
+  if (is_suspended(vm))
+    return "its memory is saved; " + quoted_command("vm resume", vm.spec()) + " resumes it";
   if (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED)
     return "it was told to stop; " + quoted_command("vm start", vm.spec()) + " starts it";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() == pb::PHASE_PAUSED)
@@ -255,6 +259,7 @@ std::string to_come(const pb::Vm& vm, const node_names& names) {
   if (vm.move_to() != 0)
     return (vm.moving().live() ? ", moves live to node " : ", moves to node ") +
            names.of(vm.move_to());
+  if (is_to_be_suspended(vm) && !is_suspended(vm)) return ", to be suspended";
   if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() != pb::PHASE_PAUSED) return ", to be paused";
   if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PAUSED)
     return ", to be resumed";
@@ -348,11 +353,11 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   text_fields f;
   f.add("name", shown_name(spec));
   f.add("phase",
-        phase_name(vm.phase()) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
+        shown_phase(vm) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
   if (vm.has_test()) f.add("tests", "the backup of " + vm.test().of() + "; it is deleted then");
   f.add("health", health_text(vm));
   f.add("why", why_text(vm));
-  f.add("desired", desired_name(vm.desired()));
+  f.add("desired", shown_desired(vm));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
   f.add("moves", move_text(vm, names));
   f.add("last live move", last_move_text(vm, names));
@@ -361,6 +366,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("vcpus", std::to_string(spec.vcpus()));
   f.add("cpu", cpu_text(vm));
   f.add("memory", format_size(spec.memory_bytes()));
+  f.add("saved memory", suspension_text(vm));
   f.add("next start", next_start_text(vm));
   add_disks(vm, names, f);
   add_policies(vm, names, f);
@@ -375,6 +381,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("check", health_check_text(spec));
   f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
   f.add("stop", std::to_string(stop_timeout_of(spec)) + " s for an orderly shutdown");
+  if (spec.on_host_stop() != pb::HOST_STOP_MOVE)
+    f.add("host stop", host_stop_name(spec.on_host_stop()));
   if (vm.restarts() + vm.crashes() != 0)
     f.add("restarts", std::to_string(vm.restarts()) + " asked for; failed " +
                           std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));
@@ -390,7 +398,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
 }
 
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
-  std::string out = shown_name(vm.spec()) + ": " + phase_name(vm.phase());
+  std::string out = shown_name(vm.spec()) + ": " + shown_phase(vm);
   if (vm.node() != 0) out += " on node " + names.of(vm.node());
   if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + std::string{health_name(vm.health())};
   if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
@@ -410,8 +418,8 @@ json vm_json(const pb::Vm& vm) {
       {"tenant", spec.tenant()},
       {"id", vm.id()},
       {"generation", vm.generation()},
-      {"desired", desired_name(vm.desired())},
-      {"phase", phase_name(vm.phase())},
+      {"desired", shown_desired(vm)},
+      {"phase", shown_phase(vm)},
       {"node", vm.node()},
       {"backend", backend_name(vm.backend() != pb::BACKEND_AUTO ? vm.backend() : spec.backend())},
       {"pid", vm.pid()},
@@ -444,6 +452,8 @@ json vm_json(const pb::Vm& vm) {
       {"restart", restart_json(spec.restart())},
       {"health", health_json(vm)},
       {"stop_timeout_seconds", stop_timeout_of(spec)},
+      {"on_host_stop", host_stop_name(spec.on_host_stop())},
+      {"saved_memory", suspension_json(vm)},
       {"copies", spec.copies()},
       {"copy_lag_seconds", spec.copy_lag_seconds()},
       {"move_to", vm.move_to()},

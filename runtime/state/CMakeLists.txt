@@ -10,7 +10,7 @@ blixard_library(state
     "networks.cpp nodes.cpp placement.cpp ranking.cpp scoring.cpp"
     "quotas.cpp rules.cpp sessions.cpp snapshot.cpp spec.cpp vm_create.cpp vm_files.cpp vm_indexes.cpp"
     "hand_over.cpp moves.cpp"
-    "trash.cpp undelete.cpp verify.cpp"
+    "suspension.cpp trash.cpp undelete.cpp verify.cpp"
     "health.cpp vm_reports.cpp vm_set.cpp"
     "command_events.cpp event_record.cpp event_table.cpp events.cpp"
     "drains.cpp mobility.cpp restores.cpp task_list.cpp tasks.cpp"

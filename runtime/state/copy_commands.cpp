@@ -14,6 +14,7 @@
 #include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
@@ -62,6 +63,7 @@ class copy_commands : at_work {
 /// The copy of the node that runs it has turned out to be old: it goes where a good one is.
 void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
   const auto from = vm.node();
+  lose_memory(vm, now(), make_reason(what, {from}));
   leave_files(vm, false);
   vm.set_generation(vm.generation() + 1);
   vm.set_node(0);

@@ -104,7 +104,8 @@ bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
 }
 
 bool rests(const pb::Vm& vm) noexcept {
-  return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
+  return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
+         !vm.has_suspension();
 }
 
 bool join(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {

@@ -17,6 +17,7 @@
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/restores.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -148,7 +149,9 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
     return refuse(answer, errc::invalid_state,
                   disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
                   "`disk detach " + request.name() + "` first");
-  if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer)) return;
+  if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer) ||
+      !has_no_saved_memory(*vm, answer))
+    return;
   if (found->doubted() && (!vm->disks().empty() || !rests(*vm)))
     return refuse(answer, errc::invalid_state,
                   worded("the newest copy of " + disk_label(request.name()) +
@@ -252,7 +255,8 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
     if (loose == nullptr) return refuse_unknown(tenant, request.name(), answer);
     return loose->waits_for().empty() ? show(*loose, answer) : stop_waiting(*loose, answer);
   }
-  if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer)) return;
+  if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
+    return;
   const int place = place_of(*vm, request.name());
   pb::Vm next = *vm;
   if (rests(*vm)) {
@@ -288,6 +292,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown(tenant, request.name(), answer);
+  if (vm && !has_no_saved_memory(*vm, answer)) return;
   const int place = vm ? place_of(*vm, request.name()) : 0;
   const pb::Disk& old = vm ? vm->disks(place) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)

@@ -14,6 +14,7 @@
 
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/planted_founding.hpp"
 #include "runtime/base/planted_rights.hpp"
@@ -24,6 +25,7 @@
 #include "runtime/state/hosts.hpp"
 #include "runtime/state/policies.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/trash.hpp"
@@ -78,11 +80,23 @@ class founder : at_work {
     vm.clear_joining();
     vm.clear_verifying();  // which copy is to count may be another question by now
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
+    forget_memory(vm);
     compare_copies(vm);
     // Where the log goes on whole, an end that the node saw and could not tell still counts.
     const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;
     if (!is_whole) vm.set_generation(first_number(vm.generation(), how_.unix_ms));
     return vm;
+  }
+
+  /// Saved memory belongs to a stay. A VM that waited with it for its node looks for any.
+  void forget_memory(pb::Vm& vm) const {
+    const bool waited = is_suspended(vm) && !is_to_be_suspended(vm);
+    lose_memory(vm, now(), words::make_reason(reason::CLUSTER_IS_NEW));
+    if (!waited) return;
+    leave_files(vm, false);
+    vm.set_node(0);
+    vm.clear_why();
+    enter(vm, now(), pb::PHASE_PENDING);
   }
 
   /// Which copy of a disk has become the newest since is not known here: they show it themselves

@@ -18,6 +18,7 @@
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/restores.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/vm_files.hpp"
@@ -320,6 +321,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
     refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
     return false;
   };
+  if (!has_no_saved_memory(vm, answer)) return false;
   if (vm.desired() != pb::DESIRED_STOPPED || vm.phase() != pb::PHASE_STOPPED)
     return no(who + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
               "`vm stop " + vm.spec().name() + "` first");

@@ -32,6 +32,7 @@ std::string node_text(std::uint64_t id) { return "node " + std::to_string(id); }
 /// Of what_binds().
 std::string way_out(const pb::Vm& vm) {
   if (vm.spec().placement().node() != 0) return "one that was created without --node can move";
+  if (vm.has_suspension()) return "`vm resume " + vm.spec().name() + "` first";
   if (can_be_copied(vm))
     return "`vm start " + vm.spec().name() + "` first: a copy is made while it runs";
   if (!vm.spec().qemu().disk_image().empty())

@@ -83,6 +83,7 @@ std::string_view words_of(pb::VmActionKind action) {
   if (action == pb::VM_STOP) return "`vm stop`";
   if (action == pb::VM_RESTART) return "`vm restart`";
   if (action == pb::VM_PAUSE) return "`vm pause`";
+  if (action == pb::VM_SUSPEND) return "`vm suspend`";
   return action == pb::VM_RESUME ? "`vm resume`" : "`vm delete`";
 }
 

@@ -22,6 +22,7 @@
 #include "runtime/state/reach.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
@@ -249,6 +250,7 @@ reason disk_away(const pb::Vm& vm, std::uint64_t from) {
 pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
   const auto gone = make_reason(removed ? reason::NODE_REMOVED : reason::NODE_DOWN, {vm.node()});
   pb::Vm out = vm;
+  lose_memory(out, now(), gone);
   if (level() != 0) leave_files(out, false);
   const auto homes = homes_of(out, level());
   const bool bound = std::ranges::find(homes, vm.node()) != homes.end() &&
@@ -297,6 +299,8 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     } else if (vm->desired() == pb::DESIRED_DELETED) {
       if (level() != 0) add_removals(*vm, {}, removals);
       vms_and_nodes.remove_vm(id);
+    } else if (vm->has_suspension() && !removed) {
+      vms_and_nodes.put_vm(waiting_with_memory(*this, *vm));
     } else if (!stays) {
       vms_and_nodes.put_vm(without_node(*vm, removed));
     }

@@ -78,6 +78,7 @@ void rehearsal::fail(node_id node) {
 /// As node_commands::release_vms_of (nodes.cpp).
 void rehearsal::lose_node(pb::Vm& vm) {
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
+  if (vm.has_suspension()) return;
   if (stopped && vm.phase() == pb::PHASE_STOPPED && has_disk(vm.spec())) return;
   const pb::Vm old = vm;
   leave_files(vm, false);

@@ -14,6 +14,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/text.hpp"
 
 namespace blixard::state {
@@ -96,6 +97,14 @@ checked check_images(const pb::QemuImage& q) {
   return check_path("kernel", q.kernel())
       .and_then([&] { return check_path("initrd", q.initrd()); })
       .and_then([&] { return check_path("disk image", q.disk_image()); });
+}
+
+checked check_host_stop(const pb::VmSpec& s) {
+  if (!pb::OnHostStop_IsValid(s.on_host_stop())) return invalid("unknown --on-host-stop");
+  if (s.on_host_stop() == pb::HOST_STOP_SUSPEND && s.backend() == pb::BACKEND_PROCESS)
+    return invalid("the memory of a process cannot be saved",
+                   "--on-host-stop suspend is for the qemu backend");
+  return {};
 }
 
 /// What execve would refuse, or cut, on every node.
@@ -197,6 +206,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return level < health_level ? checked{} : check_health(s); })
       .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
+      .and_then([&] { return level < suspension_level ? checked{} : check_host_stop(s); })
       .and_then([&] { return check_first_boot(s); });
 }
 

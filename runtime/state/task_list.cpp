@@ -14,6 +14,7 @@
 #include "runtime/state/drains.hpp"
 #include "runtime/state/node_names.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/words/tasks.hpp"
@@ -219,6 +220,8 @@ class task_listing final : public pieces {
     if (auto* drain = drain_on(seat)) drain->has(all_.inventory, vm);
     if (vm.move_to() != 0) see_move(vm);
     if (vm.has_verifying()) see_verify(vm);
+    if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
+      offer(suspension_of(vm));
     if (vm.disks().empty()) return;
     for (const auto& copy : vm.disks(0).copies()) {
       if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != seat)

@@ -13,6 +13,7 @@
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/restores.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/words/tasks.hpp"
 
@@ -36,14 +37,6 @@ std::string name_of_asker(const pb::Who& who) {
   return who.name().empty() && who.node() == 0 ? std::string{} : name_of(who);
 }
 
-pb::Begun begun_now(const at_work& w) {
-  pb::Begun out;
-  out.set_index(w.applied.value());
-  out.set_time_ms(w.time_ms);
-  out.set_by(name_of_asker(w.tables.who));
-  return out;
-}
-
 /// The row goes. `task` is a copy.
 void end_job(const at_work& w, const pb::Task& task, reason::Code how, const reason& cause = {}) {
   task_rows(w).erase(task.key());
@@ -55,8 +48,10 @@ void end_job(const at_work& w, const pb::Task& task, reason::Code how, const rea
 std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
   const auto& all = t.vms_and_nodes;
   if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
-  if (const auto vm = all.vm(all.by<task_index>().of_task(id)))
+  if (const auto vm = all.vm(all.by<task_index>().of_task(id))) {
+    if (vm->suspension().begun().index() == id) return suspension_of(*vm);
     return vm->move().index() == id ? move_of(*vm) : verify_of(*vm);
+  }
   for (const node_id drained : all.drains())
     if (const auto node = all.node(drained); node->drain().index() == id) return drain_of(*node);
   return std::nullopt;
@@ -154,6 +149,11 @@ pb::Command opposite_of(const pb::Task& task) {
   } else if (task.kind() == pb::Task::MOVE) {
     c.mutable_vm_move()->set_tenant(task.tenant());
     c.mutable_vm_move()->set_name(task.vm());
+  } else if (task.kind() == pb::Task::SUSPEND || task.kind() == pb::Task::RESUME) {
+    c.mutable_vm_action()->set_tenant(task.tenant());
+    c.mutable_vm_action()->set_name(task.vm());
+    c.mutable_vm_action()->set_action(task.kind() == pb::Task::SUSPEND ? pb::VM_RESUME
+                                                                       : pb::VM_SUSPEND);
   } else if (task.kind() == pb::Task::VERIFY) {
     c.mutable_disk_verify()->set_tenant(task.tenant());
     c.mutable_disk_verify()->set_name(task.vm());
@@ -210,6 +210,14 @@ reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
 void note_task(const at_work& w, const pb::Task& task, reason::Code what, const reason& cause) {
   const auto id = std::to_string(task.id());
   note(w, {"task", task.tenant(), id, task.node()}, because(words::about(task, what), cause));
+}
+
+pb::Begun begun_now(const at_work& w) {
+  pb::Begun out;
+  out.set_index(w.applied.value());
+  out.set_time_ms(w.time_ms);
+  out.set_by(name_of_asker(w.tables.who));
+  return out;
 }
 
 void begin_move(const at_work& w, pb::Vm& vm) {

@@ -27,6 +27,8 @@ inline constexpr std::size_t task_rows_max = 10'000;
 
 // ---------------------------------------------------------------- for the rules of other nouns
 
+/// The entry that is being applied, as the beginning of a task.
+[[nodiscard]] pb::Begun begun_now(const at_work& w);
 /// The entry that is being applied has set `move_to`.
 void begin_move(const at_work& w, pb::Vm& vm);
 /// A move that the leader has asked for, from that node or back to it, belongs to its drain.

@@ -17,10 +17,10 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
 /// From set_all_level on.
-constexpr std::array<std::uint32_t, 8> changeable_too{
+constexpr std::array<std::uint32_t, 9> changeable_too{
     spec::kCpuFieldNumber,     spec::kAfterFieldNumber,          spec::kQemuFieldNumber,
     spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber, spec::kNicsFieldNumber,
-    spec::kPublishFieldNumber, spec::kHealthFieldNumber};
+    spec::kPublishFieldNumber, spec::kHealthFieldNumber,         spec::kOnHostStopFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -145,6 +145,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   // Nothing can be behind where there is one copy.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
   if (anew(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());
+  if (anew(spec::kOnHostStopFieldNumber)) to.set_on_host_stop(from.on_host_stop());
   if (anew(spec::kAfterFieldNumber)) *to.mutable_after() = from.after();
   if (anew(spec::kNicsFieldNumber)) *to.mutable_nics() = from.nics();
   if (anew(spec::kPublishFieldNumber)) to.clear_publish();

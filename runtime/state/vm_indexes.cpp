@@ -92,6 +92,10 @@ vm_id disk_index::with_attached(std::string_view key) const { return one_of(atta
 void task_index::update(const pb::Vm* old, const pb::Vm* now) {
   if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());
   if (old != nullptr && old->has_verifying()) by_task_.erase(old->verifying().id());
+  if (old != nullptr && old->suspension().has_begun())
+    by_task_.erase(old->suspension().begun().index());
+  if (now != nullptr && now->suspension().has_begun())
+    by_task_.emplace(now->suspension().begun().index(), now->id());
   if (now != nullptr && now->has_move()) by_task_.emplace(now->move().index(), now->id());
   if (now != nullptr && now->has_verifying()) by_task_.emplace(now->verifying().id(), now->id());
 }

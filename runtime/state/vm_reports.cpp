@@ -2,6 +2,7 @@
 // generation that it knows; anything else is stale and refused, one by one.
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
@@ -13,6 +14,7 @@
 #include "runtime/state/needs.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/text_events.hpp"
@@ -121,6 +123,7 @@ pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) co
   if (ran_well(vm, now())) forgive(out);
   if (vm.phase() != pb::PHASE_FAILED) out.set_crashes(vm.crashes() + 1);
   count_give_up(out, now());
+  lose_memory(out, now());
   if (level() != 0) {
     note_formats(out, one.disk_format(), false);
     // A process opens no disk: what it wrote is in its folder.
@@ -182,7 +185,9 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
   if (level() >= machines_level) note_started_as(out, one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
-  note_runs_as(out, one, is_down);
+  // Its saved memory goes on with the machine and the disks that it had.
+  const bool is_saved = vm.has_suspension();
+  if (!is_saved) note_runs_as(out, one, is_down);
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
   if (level() >= live_moves_level) {
@@ -202,12 +207,13 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   set_why(out, now(), std::move(why));
   // In the order of cause and effect: it runs and is well; it is unwell and is stopped.
   if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
-  if (auto news = state::observed(vm, out); news.code() != reason::NOTHING)
+  if (auto news = state::observed(vm, out);
+      news.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
     note_seen(out, now(), std::move(news));
   if (phase == pb::PHASE_RUNNING) note_health(out, now(), one);
   if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
-  const bool is_new_rest =
-      phase == pb::PHASE_STOPPED && vm.phase() != phase && vm.desired() == pb::DESIRED_STOPPED;
+  const bool is_new_rest = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
+                           vm.desired() == pb::DESIRED_STOPPED;
   if (level() != 0 && is_new_rest) refit(*this, out);
   if (is_new_rest && out.outgrown()) leave_outgrown_node(*this, out);
   return out;
@@ -275,7 +281,10 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     vm = vms_and_nodes.vm(id);
   }
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
-  if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
+  const auto stored = std::exchange(vm, with_memory_report(*this, vm, one));
+  if (vm->generation() != stored->generation()) {
+    vms_and_nodes.put_vm(*vm);
+  } else if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
     delete_vm(*this, *vm, from);
   } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
     free_target(*vm);
@@ -284,7 +293,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     vms_and_nodes.put_vm(finished(*vm, one));
   } else if (one.gave_up() && is_tried_again(*vm, level())) {
     vms_and_nodes.put_vm(given_up(*vm, one));
-  } else if (pb::Vm now = observed(*vm, one); !same_observation(now, *vm)) {
+  } else if (pb::Vm now = observed(*vm, one); vm != stored || !same_observation(now, *vm)) {
     vms_and_nodes.put_vm(std::move(now));
   }
   if (vm = one.has_move() ? vms_and_nodes.vm(id) : nullptr; vm) hear_of_try(*this, *vm, one.move());

@@ -49,12 +49,14 @@ using spec = pb::VmSpec;
 std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 
 bool is_up(const pb::Vm& vm) noexcept {
+  if (vm.has_suspension()) return true;
   return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;
 }
 
 /// Nothing of it runs, and its guest goes on only by a start. One that a node has left behind may
 /// stand still there, and go on with what it had.
 bool is_at_rest(const pb::Vm& vm) noexcept {
+  if (vm.has_suspension()) return false;
   if (vm.has_left_behind() && vm.left_behind().generation() == vm.generation()) return false;
   return vm.node() == 0 || (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED);
 }

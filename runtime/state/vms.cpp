@@ -9,6 +9,7 @@
 #include "messages/labels.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/feasibility.hpp"
@@ -25,6 +26,7 @@
 #include "runtime/state/policies.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
+#include "runtime/state/suspension.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
@@ -163,10 +165,11 @@ void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
 
 void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
   const auto tenant = tenant_or_default(action.tenant());
-  const auto vm = vms_and_nodes.vm(tenant, action.name());
+  auto vm = vms_and_nodes.vm(tenant, action.name());
   if (!vm) return no_such_vm(answer, tenant, action.name());
   if (is_deleting(*vm) && action.action() != pb::VM_DELETE)
     return cannot(*vm, "is being deleted", answer);
+  if (vm = act_on_memory(*this, vm, action, answer); !vm) return;
   switch (action.action()) {
     case pb::VM_START:
       return start(vm, action.accept_loss(), answer);
@@ -526,9 +529,7 @@ class vm_listing final : public pieces {
   }
   [[nodiscard]] bool is_wanted(const pb::Vm& vm) const {
     if (q_.node() != 0 && vm.node() != q_.node()) return false;
-    if (!q_.phases().empty() && std::ranges::find(q_.phases(), vm.phase()) == q_.phases().end())
-      return false;
-    return satisfies(vm.spec().labels(), q_.labels());
+    return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
   }
   /// Without its events: `vm show` has them. A copy of the VM is made only where it has a reason,
   /// or what is not for who asks.

@@ -164,6 +164,8 @@ class vm_store {
   [[nodiscard]] tl::expected<void, error> keep(const vm_files& files, const vm_facts& facts);
   /// The VM was deleted: nothing of it comes back. Errors: as system_error.
   [[nodiscard]] tl::expected<void, error> remove(const vm_files& files);
+  /// The same of one file in its directory, if that is there.
+  [[nodiscard]] tl::expected<void, error> remove_file(const std::string& path);
 
   /// See supervisor.hpp.
   [[nodiscard]] std::shared_ptr<const kept_files> kept() const;

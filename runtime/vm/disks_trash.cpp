@@ -121,4 +121,11 @@ void vm_store::look_at_trash_again() {
   kept_ = std::move(now);
 }
 
+tl::expected<void, error> vm_store::remove_file(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return {};
+  if (auto discarded = discard(path); !discarded) return discarded;
+  wake();
+  return sync_path(std::filesystem::path{path}.parent_path());
+}
+
 }  // namespace blixard::vm

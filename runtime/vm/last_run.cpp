@@ -53,6 +53,8 @@ exit_info how_it_ended(const std::string& directory, backend_kind backend) {
     info.by = state->by;
     info.reason = state->reason;
     info.finished = state->finished;
+    info.has_memory = state->kept.is == kept_memory::step::saved ||
+                      state->kept.is == kept_memory::step::not_loaded;
     info.host_stops = state->stopping;
   } else {
     info.by = ended_by::itself;

@@ -8,6 +8,7 @@
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_next.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/tap.hpp"
@@ -356,6 +357,7 @@ desired_state desired_of(const pb::Vm& vm) {
   d.generation = vm.generation();
   d.restarts = vm.restarts();
   d.force = vm.force_stop();
+  d.suspends = is_to_be_suspended(vm);
   d.waits_for = vm.waits_for();
   const auto& policy = vm.spec().restart();
   if (policy.has_max_restarts()) d.policy.max_restarts = policy.max_restarts();

@@ -161,6 +161,8 @@ void lifecycle::ended(const exit_info& info, std::uint64_t now_ms) {
     outlived_lease_ = true;
   } else if (info.host_stops) {
     rest(said(info.reason), limits_.host_stop_ms, now_ms);
+  } else if (info.has_memory) {
+    why_.Clear();
   } else if (!info.finished) {
     fail(with_tail(said(info.reason), info.tail), info.hopeless, now_ms);
   } else {
@@ -297,7 +299,13 @@ bool lifecycle::step_absent(std::uint64_t now_ms) {
 bool lifecycle::step_up(std::uint64_t now_ms) {
   const bool restart = desired_->restarts > honoured_;
   const bool is_starting = condition_ == condition::starting;
-  if (!wants_up() || restart) {
+  // Its guard ends it. One that is still on its way up is suspended when it has got there.
+  const bool is_kept = desired_->suspends && desired_->state == want::stopped && !restart;
+  if (is_kept && !is_starting) {
+    deadline_.reset();
+    return false;
+  }
+  if ((!wants_up() && !is_kept) || restart) {
     const bool in_hurry = desired_->force || wants_end();
     // Up for long, perhaps: once it is reached, it is asked like any other.
     if (meeting_ && !in_hurry && now_ms < *deadline_) return false;
@@ -329,7 +337,7 @@ bool lifecycle::step_stalled(std::uint64_t now_ms) {
     deadline_.reset();
     return true;
   }
-  if (now_ms < *deadline_) return false;
+  if (deadline_ && now_ms < *deadline_) return false;
   deadline_ = now_ms + limits_.go_on_every_ms;
   act(action::resume);
   return false;

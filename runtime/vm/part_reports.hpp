@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "runtime/vm/part.hpp"
+#include "runtime/vm/part_suspension.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::vm {
@@ -27,7 +27,8 @@ class report_budget {
 
 class vm_reports final : public vm_part {
  public:
-  using vm_part::vm_part;
+  vm_reports(vm_common& vm, const vm_suspension& suspension)
+      : vm_part(vm), suspension_(suspension) {}
 
   /// Reports what is new.
   void settle() override;
@@ -38,6 +39,7 @@ class vm_reports final : public vm_part {
   [[nodiscard]] pb::VmReport_One all() const;
   [[nodiscard]] words::reason why_it_is_so(bool host_stops) const;
 
+  const vm_suspension& suspension_;
   std::string last_;              // encoded
   std::uint64_t generation_ = 0;  // of that
   report_budget budget_;

@@ -57,7 +57,7 @@ machine_size live_size::present() const {
 
 void live_size::settle() {
   if (!vm_.wanted || !vm_.is_up() || changing_ || vm_.is_leaving || vm_.wanted->outgrown() ||
-      vm_.wanted->set_index() <= vm_.plan.set_index)
+      vm_.wanted->has_suspension() || vm_.wanted->set_index() <= vm_.plan.set_index)
     return;
   if (vm_.is_qemu()) {
     if (qemu_.is_ready() && vm_.plan.vcpus_max != 0) change_machine();

@@ -16,21 +16,22 @@ constexpr std::uint64_t look_again_ms = 100;
 
 void vm_start::begin() {
   waits_for_ = step::nothing;
-  if (may_be_handed_over(*vm_.wanted)) {
+  if (vm_.life.wish().suspends) return keeps_memory();  // so it was told while it waited here
+  auto holds = suspension_.holds_start();
+  if (may_be_handed_over(*vm_.wanted)) holds = "waits until its live move has ended";
+  if (holds.empty() && snapshots_.holds_disks())
+    holds = "waits until its disk is copied for a snapshot";
+  if (!holds.empty()) {
     waits_for_ = step::others;
     look_ms_ = vm_.now_ms + look_again_ms;
-    return vm_.life.prepares("waits until its live move has ended", vm_.now_ms);
-  }
-  if (snapshots_.holds_disks()) {
-    waits_for_ = step::others;
-    look_ms_ = vm_.now_ms + look_again_ms;
-    return vm_.life.prepares("waits until its disk is copied for a snapshot", vm_.now_ms);
+    return vm_.life.prepares(holds, vm_.now_ms);
   }
   if (auto disks = vm_.environment.store().to_make(vm_.files); !disks.empty()) {
     waits_for_ = step::made;
     return vm_.environment.make_disks(vm_.id, std::move(disks));
   }
-  if (!is_copied(as_it_starts(*vm_.wanted)) || vm_.environment.options().copied.node == 0 ||
+  if (!is_copied(suspension_.resumes() ? *vm_.wanted : as_it_starts(*vm_.wanted)) ||
+      vm_.environment.options().copied.node == 0 ||
       backend_of(*vm_.wanted, vm_.context()) != backend_kind::qemu)
     return start_guard({});
   waits_for_ = step::claimed;
@@ -80,7 +81,12 @@ bool vm_start::make_plan_of_it() {
   auto with = vm_.context();
   auto facts = vm_.facts;  // of an image that is refused nothing is known
   with.facts = &facts;
-  auto plan = make_plan(*vm_.wanted, with);
+  auto plan =
+      suspension_.resumes() ? suspension_.plan_to_resume(with) : make_plan(*vm_.wanted, with);
+  if (!plan && suspension_.resumes()) {
+    keeps_memory();
+    return false;
+  }
   if (!plan) {
     vm_.plan = launch_plan{};
     vm_.plan.name = vm_.wanted->spec().name();
@@ -99,6 +105,14 @@ void vm_start::fail(const error& e, bool hopeless) {
   vm_.life.exited(
       {ended_by::start, e.message + (e.hint.empty() ? "" : "; " + e.hint), {}, hopeless},
       vm_.now_ms);
+}
+
+/// This start has come to nothing, which is no failure of the VM's.
+void vm_start::keeps_memory() {
+  exit_info how;
+  how.by = ended_by::start;
+  how.has_memory = true;
+  vm_.life.exited(how, vm_.now_ms);
 }
 
 void vm_start::on_time() {

@@ -12,13 +12,15 @@
 
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_snapshots.hpp"
+#include "runtime/vm/part_suspension.hpp"
 
 namespace blixard::vm {
 
 class vm_start final : public vm_part {
  public:
-  vm_start(vm_common& vm, guard_line& guard, const vm_snapshots& snapshots)
-      : vm_part(vm), guard_(guard), snapshots_(snapshots) {}
+  vm_start(vm_common& vm, guard_line& guard, const vm_snapshots& snapshots,
+           vm_suspension& suspension)
+      : vm_part(vm), guard_(guard), snapshots_(snapshots), suspension_(suspension) {}
 
   void begin();
   [[nodiscard]] bool is_under_way() const noexcept { return waits_for_ != step::nothing; }
@@ -39,9 +41,11 @@ class vm_start final : public vm_part {
   void start_guard(const std::vector<unique_fd>& disk_locks);
   [[nodiscard]] bool make_plan_of_it();
   void fail(const error& e, bool hopeless);
+  void keeps_memory();
 
   guard_line& guard_;
   const vm_snapshots& snapshots_;
+  vm_suspension& suspension_;
   step waits_for_ = step::nothing;
   std::uint64_t look_ms_ = 0;             // whether others are done with the VM
   std::vector<std::string> claimed_for_;  // disks of the last claim

@@ -324,6 +324,11 @@ void supervisor::impl::retain(const placements& own, bool may_be_elsewhere, std:
     else if (may_be_elsewhere)
       entry->judge(placed->second, now_ms);
   }
+  // Memory that was saved here is of no use to a VM that has left, and has its guest's secrets.
+  std::error_code failed;
+  for (const auto& item : fs::directory_iterator{options_.data_dir + "/vms", failed})
+    if (!own.contains(vm_id{id_of(item.path().filename().string()).value_or(0)}))
+      (void)store_.remove_file(item.path() / name_of::memory);
   ++retained_;
   store_.settled();
 }

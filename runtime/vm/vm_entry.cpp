@@ -21,6 +21,12 @@ ask_agent vm_entry::asking() {
   };
 }
 
+/// Its machine is not as it will be in a moment, or its guest is held.
+bool vm_entry::is_being_changed() {
+  return snapshots_.is_under_way() || agent_.channel().holds_guest() || size_.is_under_way() ||
+         disks_.is_under_way();
+}
+
 // ------------------------------------------------------------------ inputs
 
 void vm_entry::begin(std::uint64_t now_ms) {
@@ -180,6 +186,7 @@ void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
   if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
   if (vm_.is_leaving) busy = "is moving to another node";
   if (start_.is_under_way()) busy = "is starting";
+  if (vm_.lives() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";
   snapshots_.take(std::move(order), busy);
 }
 

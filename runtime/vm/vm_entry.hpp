@@ -25,6 +25,7 @@
 #include "runtime/vm/part_size.hpp"
 #include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/part_start.hpp"
+#include "runtime/vm/part_suspension.hpp"
 #include "runtime/vm/vm_clock.hpp"
 
 namespace blixard::vm {
@@ -100,6 +101,7 @@ class vm_entry {
   void pause_or_resume(bool pause);
   void kill();
   void remove();
+  [[nodiscard]] bool is_being_changed();
   [[nodiscard]] ask_agent asking();
 
   vm_common vm_;
@@ -114,7 +116,8 @@ class vm_entry {
   move_aftermath aftermath_{vm_, guard_, qemu_, agent_};
   vm_snapshots snapshots_{vm_, qemu_, agent_};
   vm_figures figures_{vm_, qemu_, agent_};
-  vm_start start_{vm_, guard_, snapshots_};
+  vm_suspension suspension_{vm_, guard_, [this] { return is_being_changed(); }};
+  vm_start start_{vm_, guard_, snapshots_, suspension_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
   vm_departure departure_{vm_, guard_, qemu_, [this] {
@@ -123,7 +126,7 @@ class vm_entry {
                           }};
   vm_health health_{vm_, asking(), agent_.channel()};
   guest_errands errands_{vm_, asking()};
-  vm_reports reports_{vm_};  // last: of what the others have done
+  vm_reports reports_{vm_, suspension_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;
 };

@@ -40,6 +40,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kVmAction, pb::VM_RESTART, {"vm.restart", "told to restart", "restart it"}},
     {cmd::kVmAction, pb::VM_PAUSE, {"vm.pause", "told to pause", "pause it"}},
     {cmd::kVmAction, pb::VM_RESUME, {"vm.resume", "told to resume", "resume it"}},
+    {cmd::kVmAction, pb::VM_SUSPEND, {"vm.suspend", "told to suspend", "suspend it"}},
     {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "told to be deleted", "delete it"}},
     {cmd::kVmMove, 0, {"vm.move", "told to move", "move it"}},
     {cmd::kVmMove, 1, {"vm.move", "told to stay", "abort its move"}},
@@ -99,6 +100,9 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TOLD_TO_RESTART, {"vm.restart"}},
     {reason::TOLD_TO_PAUSE, {"vm.pause"}},
     {reason::TOLD_TO_RESUME, {"vm.resume"}},
+    {reason::TOLD_TO_SUSPEND, {"vm.suspend"}},
+    {reason::RESUMED_FROM_MEMORY, {"vm.resumed"}},
+    {reason::WAITS_WITH_MEMORY, {"vm.lost_node"}},
     {reason::TOLD_TO_GO, {"vm.delete"}},
     {reason::TOLD_TO_MOVE, {"vm.move"}},
     {reason::TOLD_TO_MOVE_LIVE, {"vm.move"}},
@@ -267,6 +271,8 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return "published ports";
     case s::kAfterFieldNumber:
       return "start order";
+    case s::kOnHostStopFieldNumber:
+      return "what happens when its host shuts down";
     case s::kHealthFieldNumber:
       return "health check";
     default:

@@ -12,6 +12,7 @@
 #include "runtime/words/moves.hpp"
 #include "runtime/words/policies.hpp"
 #include "runtime/words/restores.hpp"
+#include "runtime/words/suspension.hpp"
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
 
@@ -473,6 +474,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_move(v, why, cause);
   if (out.empty()) out = of_mobility(v, why);
   if (out.empty()) out = of_restores(why, cause);
+  if (out.empty()) out = of_suspension(v, why, cause);
   if (out.empty()) out = of_health(why, cause);
   if (out.empty() && why.code() != reason::SAID) out = unknown_text(v, why, cause);
   if (why.has_then()) out += " (" + v.say(why.then()) + ")";

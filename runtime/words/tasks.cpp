@@ -23,6 +23,10 @@ std::string title_of(const voice& v, const pb::Task& task) {
       return "copy of " + subject + " for " + v.node(task.to());
     case pb::Task::VERIFY:
       return "disk verify " + subject;
+    case pb::Task::SUSPEND:
+      return "suspend " + subject;
+    case pb::Task::RESUME:
+      return "resume " + subject;
     case pb::Task::IMAGE:
       return "image add " + task.name();
     case pb::Task::SNAPSHOT:  // "web@before" names its VM itself

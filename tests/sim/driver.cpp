@@ -74,6 +74,7 @@ void driver::tick() {
   run_vms();
   look_after_vms();
   work_on_policies();
+  work_on_suspends();
   work_on_tasks();
   flush();
 }

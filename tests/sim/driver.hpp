@@ -198,6 +198,14 @@ class driver final : private consensus::surroundings,
   struct run_work;
   void work_on_policies();
 
+  // driver_suspends.cpp
+  void work_on_suspends();
+  void own_sleeper(const pb::Vm* vm);
+  void look_after_sleeper(const pb::Vm& vm);
+  [[nodiscard]] pb::MemoryReport::Step save_memory(const pb::Vm& vm);
+  void judge_memory(const pb::Vm& vm);
+  [[nodiscard]] bool wakes(std::uint64_t id);
+
   // driver_tasks.cpp
   struct task_work;
   void work_on_tasks();

@@ -199,7 +199,8 @@ void driver::run_vms() {
   for (const auto vm : assigned_) {
     const auto placed = machine().vm(vm_id{vm})->placed_index();
     if (where_.running.contains(vm)) where_.runs_of[vm].placed = placed;
-    if (where_.running.contains(vm) || where_.frozen.contains(vm) || !open_disk(vm)) continue;
+    if (where_.running.contains(vm) || where_.frozen.contains(vm) || !open_disk(vm) || !wakes(vm))
+      continue;
     where_.runs_of[vm] = {placed, world_.vm_starts(where_, vm)};
     where_.running.insert(vm);
     world_.trace("vm_start", where_.id, vm, state_->registration().incarnation());

@@ -169,6 +169,7 @@ void world::strike(fault f) {
     case fault::rights:
     case fault::policies:
     case fault::tasks:
+    case fault::suspends:
       return;  // where messages, disks, clocks, elections and changes are
   }
 }

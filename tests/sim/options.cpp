@@ -62,7 +62,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"returned_to", 0},
                                                {"rights", 0},
                                                {"tasks", 0},
-                                               {"policies", 0}}};
+                                               {"policies", 0},
+                                               {"suspends", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -74,6 +75,8 @@ constexpr std::array<std::string_view, mutant_count> mutants{
     "own_commands_unsigned",
     "task_begun_twice",
     "image_without_task",
+    "memory_of_any_stay",
+    "memory_used_twice",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{
@@ -262,6 +265,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 5) {
     const auto at = static_cast<std::size_t>(fault::tasks);
     out[at] = o.fixed[at].value_or(300'000);
+  }
+  if (o.seed % 16 == 3) {
+    const auto at = static_cast<std::size_t>(fault::suspends);
+    out[at] = o.fixed[at].value_or(o.seed / 16 % 2 == 0 ? 400'000 : 20'000);
   }
   if (o.seed % 16 == 6) {
     const auto at = static_cast<std::size_t>(fault::rights);

@@ -73,8 +73,9 @@ enum class fault : std::uint8_t {
   rights,       // somebody with a name gives a command, or a host claims an id (chance per 5 ms)
   tasks,        // a node begins a job; somebody cancels a task, or drains a node (chance per 50 ms)
   policies,     // VMs are backed up each night, and a run fails (chance per run)
+  suspends,     // the owner of a VM suspends, resumes, stops or starts it (chance per 10 ticks)
 };
-inline constexpr std::size_t fault_count = 51;
+inline constexpr std::size_t fault_count = 52;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to
@@ -89,8 +90,10 @@ enum class mutant : std::uint8_t {
   own_commands_unsigned,  // what a node does by itself is done by anybody
   task_begun_twice,       // the beginning of a task loses its operation id
   image_without_task,     // a node adds an image, whatever has become of its task
+  memory_of_any_stay,     // a node resumes a VM that has been elsewhere since it was suspended
+  memory_used_twice,      // the file of a memory stays when its guest goes on
 };
-inline constexpr std::size_t mutant_count = 9;
+inline constexpr std::size_t mutant_count = 11;
 /// The names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 

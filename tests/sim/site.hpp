@@ -95,6 +95,7 @@ struct site {
     frozen.clear();
     writing.clear();
     files.clear();
+    sleeper = {};
     lease_end = lease_incarnation = 0;
     ++page;
   }
@@ -135,6 +136,19 @@ struct site {
   std::map<std::uint64_t, std::uint64_t> orphans;  // VMs of a lost data directory, and until when
   std::uint64_t page = 1;                          // names the lease page of this data directory
   std::uint64_t starts = 0;                        // of the process
+  /// Of the VM that is suspended and resumed (driver_suspends.cpp).
+  struct saved_memory {
+    run of;
+    std::uint64_t restarts = 0;
+    std::uint64_t index = 0;  // that its node had applied
+  };
+  struct of_sleeper {
+    std::optional<saved_memory> memory;
+    std::uint64_t restarts = 0;  // that its run has honoured
+    bool has_resumed = false;
+    std::uint64_t host_is_back = 0;  // virtual time
+    bool is_unheard = false;         // until then
+  } sleeper;
   /// What this disk holds may not be what was written to it. Until a loss of power has shown it.
   bool spoiled = false;
   bool eager = false;    // campaigns as soon as its promise to a leader is over, or nearly so
@@ -205,6 +219,7 @@ struct settings {
   ppm tasks = 0;                                      // driver_tasks.cpp
   ppm policies = 0;                                   // driver_policies.cpp
   std::shared_ptr<class policy_model> policy_checks;  // null: this seed has no policies
+  ppm suspends = 0;                                   // driver_suspends.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

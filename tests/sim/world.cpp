@@ -70,6 +70,7 @@ void world::settle_parameters() {
   // The models of rights and of tasks know nothing of policies.
   if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.rights)
     settings_.policy_checks = std::make_shared<policy_model>();
+  settings_.suspends = dial(fault::suspends);
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;

@@ -67,6 +67,9 @@ endif()
 add_test(NAME bench_network_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/network.py --bin $<TARGET_FILE:blixard> --smoke)
 set_tests_properties(bench_network_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
+add_test(NAME bench_suspend_smoke COMMAND ${Python3_EXECUTABLE}
+  ${CMAKE_CURRENT_SOURCE_DIR}/suspend.py --bin $<TARGET_FILE:blixard> --smoke)
+set_tests_properties(bench_suspend_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
 add_test(NAME bench_many_nodes_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/many_nodes.py --bin $<TARGET_FILE:blixard> --smoke)
 # What they ask is whether it works, not how fast: they run beside other tests.

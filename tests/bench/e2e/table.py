@@ -242,6 +242,16 @@ def moves_rows(report: Report) -> Iterator[Report]:
     return figure_rows("live moves", report)
 
 
+def suspend_rows(report: Report) -> Iterator[Report]:
+    yield {"part": "suspend", "figure": f"{report['mebibytes']} MiB, beside a plain write", "unit": "s",
+           "ours": report["suspend_s"], "ordinary": report["write_s"],
+           "ratio": report["suspend_s"] / report["write_s"], "target": None, "met": None}
+    share = report["resume_s"] / report["boot_s"]
+    yield {"part": "suspend", "figure": "resume, beside a boot", "unit": "s", "ours": report["resume_s"],
+           "ordinary": report["boot_s"], "ratio": share, "target": f"<= {report['resume_target']:g} x",
+           "met": share <= report["resume_target"]}
+
+
 def images_rows(report: Report) -> Iterator[Report]:
     fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
     yield {"part": "images", "figure": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
@@ -291,7 +301,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 # ---------------------------------------------------------------- all
 
 # With a command of its own, since it takes too long for scripts/bench.
-OPTIONAL = ("large_snapshot", "network")
+OPTIONAL = ("large_snapshot", "network", "suspend")
 
 
 def rows_of(folder: pathlib.Path) -> list[Report]:
@@ -301,6 +311,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
+                       ("suspend", (suspend_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"
         if not path.exists() and name in OPTIONAL:

@@ -15,3 +15,4 @@ blixard_test(repl_first_boot_test SOURCES first_boot_test.cpp sums_test.cpp
 blixard_test(repl_policy_test SOURCES policy_test.cpp LINK blixard_repl)
 blixard_test(repl_top_test SOURCES keep_test.cpp top_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)
 blixard_test(repl_archive_test SOURCES backup_archive_test.cpp LINK blixard_repl)
+blixard_test(repl_suspension_test SOURCES suspension_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)

@@ -240,10 +240,11 @@ class random_log {
 
   void action(pb::VmAction& action) {
     action.set_name(name("vm", 25));
-    action.set_action(static_cast<pb::VmActionKind>(below(7)));  // one more than there are
+    action.set_action(static_cast<pb::VmActionKind>(below(8)));  // one more than there are
     action.set_force(below(4) == 0);
     action.set_accept_loss(below(4) == 0);
     action.set_keep_disks(below(3) == 0);
+    action.set_discard_memory(action.force());
   }
 
   std::shared_ptr<const pb::Vm> some_vm(const machine& sm) {
@@ -272,6 +273,9 @@ class random_log {
       one.set_gone(below(2) == 0);
       one.set_untouched(below(2) == 0);
       one.set_finished(below(10) == 0);
+      if (one.pid() % 2 == 0) one.set_backend(pb::BACKEND_QEMU);
+      if (one.pid() < 8)
+        one.mutable_memory()->set_step(static_cast<pb::MemoryReport::Step>(one.pid()));
     }
   }
 

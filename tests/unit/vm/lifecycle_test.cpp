@@ -40,6 +40,31 @@ TEST_F(vm_lifecycle, nothing_happens_before_a_wish) {
   EXPECT_EQ(life_.now(), condition::absent);
 }
 
+TEST_F(vm_lifecycle, a_vm_that_is_suspended_is_left_to_its_guard_and_has_not_failed) {
+  bring_up();
+  auto suspended = wish(want::stopped);
+  suspended.suspends = true;
+  life_.desire(suspended, 200);
+  life_.tick(1'000'000);
+  EXPECT_TRUE(life_.take_actions().empty()) << "no power button, and no stop timeout";
+  life_.desire(wish(want::running), 1'000'001);  // too late to go on
+  exit_info saved;
+  saved.has_memory = true;
+  life_.exited(saved, 1'000'002);
+  EXPECT_EQ(life_.take_actions(), actions{action::start});
+  EXPECT_EQ(life_.crashes(), 0U);
+}
+
+TEST_F(vm_lifecycle, a_vm_that_is_to_be_suspended_while_it_resumes_is_not_killed) {
+  life_.desire(wish(want::running), 0);
+  drop();
+  auto suspended = wish(want::stopped);
+  suspended.suspends = true;
+  life_.desire(suspended, 10);
+  life_.started(20);
+  EXPECT_TRUE(life_.take_actions().empty());
+}
+
 TEST_F(vm_lifecycle, a_start_waits_for_the_vm_that_comes_before_it) {
   auto wanted = wish(want::running);
   wanted.waits_for = "db";

@@ -226,6 +226,26 @@ TEST(words, say_what_a_comparison_has_found_and_what_became_of_a_deleted_vm) {
   for (const auto& [why, text] : of_kept_data()) EXPECT_EQ(say(why), text);
 }
 
+std::vector<row> of_saved_memory() {
+  return {{make(reason::TOLD_TO_SUSPEND), "told to suspend"},
+          {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
+          {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its memory takes 3 MiB on node 2"},
+          {because(make(reason::NOT_SUSPENDED), said("no room")),
+           "its memory could not be saved: no room"},
+          {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
+          {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
+          {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
+          {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
+          {make(reason::MEMORY_DISCARDED), "its saved memory is discarded"},
+          {make(reason::MEMORY_LOST),
+           "its saved memory is lost, so its guest boots as after a power cut"},
+          {make(reason::MEMORY_NOT_THERE, {2}), "node 2 has no file of it"}};
+}
+
+TEST(words, say_what_became_of_saved_memory) {
+  for (const auto& [why, text] : of_saved_memory()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, of_levels_0_and_1_stay_as_they_were_released) {
   for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
 }
@@ -395,6 +415,7 @@ TEST(words, there_are_some_for_every_code) {
   known.insert(reason::STARTS_AFTER);
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
+  for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {

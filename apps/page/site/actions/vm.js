@@ -36,6 +36,7 @@ export const edit = vm => openForm('vm set', {
     restarts: vm.restart.max_restarts,
     backoff: vm.restart.backoff_seconds,
     stop_timeout: vm.stop_timeout_seconds,
+    on_host_stop: vm.on_host_stop,
     command: vm.command.map(quoted).join(' '),
   },
   done: (_, line) => sayDone(`${fullName(vm)}: changed`, line),

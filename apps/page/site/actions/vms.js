@@ -1,4 +1,4 @@
-// What can be done to one VM or to a thousand alike: start, stop, restart, pause, resume, delete.
+// What can be done to one VM or to a thousand alike: start, stop, restart, pause, suspend, resume, delete.
 import { fullName, reference } from '../data/cluster.js';
 import { capital, count, some } from '../lib/format.js';
 import { go, here, link, listLink, vmLink } from '../lib/route.js';
@@ -8,9 +8,10 @@ import { runNow, sayDone } from '../parts/run.js';
 /** Whether a verb would change anything for that VM. */
 export const APPLIES = {
   start: vm => vm.desired === 'stopped' || vm.phase === 'failed',
-  resume: vm => vm.phase === 'paused',
+  resume: vm => ['paused', 'suspended'].includes(vm.phase),
   restart: vm => vm.phase === 'running',
   pause: vm => vm.phase === 'running',
+  suspend: vm => ['running', 'paused'].includes(vm.phase) && vm.backend === 'qemu',
   stop: vm => !['stopped', 'deleting'].includes(vm.phase),
   delete: vm => vm.phase !== 'deleting',
 };
@@ -28,7 +29,7 @@ function byTenant(vms) {
 /** What interrupts a guest's work asks first. */
 export function act(verb, vms) {
   const told = `${subject(vms)}: told to ${verb}`;
-  if (['start', 'pause', 'resume'].includes(verb)) return runNow(`vm ${verb}`, byTenant(vms), told);
+  if (['start', 'pause', 'suspend', 'resume'].includes(verb)) return runNow(`vm ${verb}`, byTenant(vms), told);
   const isDelete = verb === 'delete';
   return openForm(`vm ${verb}`, {
     title: `${capital(verb)} ${subject(vms)}?`,

@@ -10,7 +10,7 @@ const LOOKS = [
   ['busy', 'turns', 'scheduled starting stopping deleting joining draining leaving recovering'],
   ['warn', 'waits', 'pending'],
   ['warn', 'barred', 'cordoned degraded expiring'],
-  ['idle', 'paused', 'paused'],
+  ['idle', 'paused', 'paused suspended'],
   ['idle', 'stopped', 'stopped left deleted'],
 ];
 

@@ -59,7 +59,7 @@ function buttons(vm) {
   return h('div.buttons',
     those(['start', 'resume', 'restart', 'stop']).map(({ title, run }) => changeButton(title, run)),
     changeButton('Change', () => edit(vm)),
-    changeMenu('More', [...those(['pause']), ...moreFor(vm), ...those(['delete'])]));
+    changeMenu('More', [...those(['pause', 'suspend']), ...moreFor(vm), ...those(['delete'])]));
 }
 
 function why(vm) {

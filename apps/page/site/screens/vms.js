@@ -108,7 +108,7 @@ function head(shown) {
       onchange,
     })),
     picked.length ? h('div.bulk', h('b', number(picked.length), h('span', ' chosen')), Object.keys(APPLIES)
-      .filter(verb => !['pause', 'resume'].includes(verb) || picked.some(APPLIES[verb])).map(button))
+      .filter(verb => !['pause', 'suspend', 'resume'].includes(verb) || picked.some(APPLIES[verb])).map(button))
       : Object.keys(ORDERS).map(columnTitle));
 }
 

@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""A real guest keeps a shell variable, and what it has written, through suspending and whatever dies meanwhile."""
+import itertools
+import json
+import os
+import pathlib
+import re
+import resource
+import shutil
+import signal
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from harness import Case, eventually, fetch, is_alive, main  # noqa: E402
+
+BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+
+
+def setUpModule():
+    if shutil.which("qemu-system-x86_64") is None:
+        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+
+
+class Suspend(Case):
+    def setUp(self):
+        super().setUp()
+        systemctl = self.folder / "systemctl"  # SIGTERM means that the host shuts down
+        systemctl.write_text("#!/bin/sh\necho stopping\nexit 1\n")
+        systemctl.chmod(0o755)
+        self.nodes = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G",
+                                  env={"PATH": f"{self.folder}:{os.environ['PATH']}"})
+        self.nodes.ok("vm", "create", "db", "--memory", "128M", "--disk", "16M")
+        vm = self.becomes("running")
+        self.host = self.nodes.node(vm["node"])
+        self.files = self.host.data / "vms" / str(vm["id"])
+        self.memory = self.files / "memory"
+        self.questions = itertools.count()
+
+    def vm(self, verb, *flags):
+        return self.nodes.ok("vm", verb, "db", *flags, timeout=BOOT_SECONDS)
+
+    def refusal(self, verb):
+        return self.nodes.ctl("vm", verb, "db", timeout=BOOT_SECONDS)[1]["error"]
+
+    def becomes(self, phase):
+        return self.nodes.ok("wait", "vm", "db", f"--for={phase}", "--timeout", str(BOOT_SECONDS))
+
+    def guard(self):
+        return json.loads((self.files / "state.json").read_text())
+
+    def shell(self, command):
+        """The one word that the command prints in the guest."""
+        mark = f"said{next(self.questions)}"
+        (self.files / "console.in").write_text(f'{command} >/tmp/o; echo {mark}""=$(cat /tmp/o).\n')
+        return eventually(f"the guest answers `{command}`", lambda: re.search(
+            rf"{mark}=(\S*)\.", (self.files / "console.log").read_text(errors="replace")), BOOT_SECONDS)[1]
+
+    def flip(self, at):
+        with self.memory.open("r+b") as file:
+            byte = os.pread(file.fileno(), 1, at)
+            os.pwrite(file.fileno(), bytes([byte[0] ^ 1]), at)
+
+    def kinds(self):
+        return [event["kind"] for event in self.nodes.ok("event", "list", "--vm", "db")["events"]]
+
+    def test_a_guest_goes_on_with_its_memory_and_only_once(self):
+        self.assertEqual(self.shell("x=remembered; echo $x"), "remembered")
+        for step in (self.a_file_that_cannot_be_written_lets_it_go_on, self.it_outlives_all_processes_of_its_node,
+                     self.it_waits_for_a_host_that_shuts_down):
+            step()
+            self.assertEqual(self.shell("echo $x | dd of=/dev/vda conv=fsync; head -c 10 /dev/vda"), "remembered")
+            self.assertEqual([path.name for path in self.files.glob("memory*")], [])
+        self.assertNotIn("vm.memory_lost", self.kinds())
+        self.a_damaged_file_is_refused_until_somebody_discards_it()
+
+    def a_file_that_cannot_be_written_lets_it_go_on(self):
+        guard = self.guard()["guard_pid"]
+        before = resource.prlimit(guard, resource.RLIMIT_FSIZE)
+        resource.prlimit(guard, resource.RLIMIT_FSIZE, (20 << 20, before[1]))
+        self.assertIn("its memory could not be saved: cannot write", self.refusal("suspend")["message"])
+        resource.prlimit(guard, resource.RLIMIT_FSIZE, before)
+        self.becomes("running")
+        eventually("the part that was written is gone", lambda: not any(self.files.glob("memory*")))
+
+    def it_outlives_all_processes_of_its_node(self):
+        qemu = self.vm("show")["pid"]
+        self.nodes.ok("disk", "set", "db", "--size", "32M")  # from its next boot on
+        suspended = self.vm("suspend")
+        self.assertEqual((suspended["phase"], suspended["saved_memory"]["step"]), ("suspended", "saved"))
+        self.assertFalse(is_alive(qemu))
+        self.assertIn("blixard_vm_local_suspended 1", fetch(self.host.metrics, "/metrics")[1])
+        self.assertIn("vm stop db --force", self.refusal("stop")["hint"])
+        self.host.end()
+        self.host.start()
+        self.nodes.wait_ready()
+        self.assertEqual(self.vm("resume")["phase"], "running")
+
+    def it_waits_for_a_host_that_shuts_down(self):
+        self.vm("set", "--on-host-stop", "suspend")
+        plan = self.files / "spec.json"
+        eventually("its guard can know", lambda: json.loads(plan.read_text())["suspends_with_host"])
+        self.host.process.send_signal(signal.SIGTERM)
+        self.assertEqual(self.host.process.wait(BOOT_SECONDS), 0)
+        eventually("it waits", lambda: "it resumes when that node is back" in self.vm("show")["reason"], BOOT_SECONDS)
+        self.host.start()
+        self.assertEqual(self.becomes("running")["node"], self.host.number)
+
+    def a_damaged_file_is_refused_until_somebody_discards_it(self):
+        self.vm("suspend")
+        self.flip(10 << 20)
+        self.assertIn("stays suspended: the file of its memory is damaged", self.refusal("resume")["message"])
+        self.flip(10 << 20)
+        os.utime(self.files / "disk.raw")
+        refused = self.refusal("resume")
+        self.assertIn("was changed after its memory was saved", refused["message"])
+        self.assertIn("`vm start db --discard-memory`", refused["hint"])
+        self.assertEqual(self.vm("show")["phase"], "suspended")
+        self.vm("start", "--discard-memory")
+        self.becomes("running")
+        self.assertFalse(self.memory.exists())
+        self.assertEqual(self.shell("echo new$x"), "new")
+        self.assertEqual(self.shell("head -c 10 /dev/vda"), "remembered")
+
+
+if __name__ == "__main__":
+    main()
