@@ -191,7 +191,6 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
   if (level() >= live_moves_level) {
-    if (one.has_started_as()) *out.mutable_started_as() = one.started_as();
     out.set_live(one.live());
     out.clear_not_live();
     if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
