@@ -97,8 +97,9 @@ void vm_suspension::starts() {
 
 // ------------------------------------------------------------------ a run
 
-/// Not one that is ending anyway.
+/// Not one that is ending anyway, or is still on its way from another node.
 bool vm_suspension::suspends_with_host() const {
+  if (!vm_.life.has_desire()) return false;
   const auto& wish = vm_.life.wish();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
          (wish.state == want::running || wish.state == want::paused) &&
