@@ -212,10 +212,13 @@ void memory_keeper::committed(const outcome& done) {
 
 bool memory_keeper::tick(std::uint64_t now_ms, bool disks_answer) {
   now_ms_ = now_ms;
-  if (stage_ == stage::waits && disks_answer)
+  // A host that shuts down has given that move up, but QEMU or the cluster has the last word.
+  const bool is_moving = saves() && stream_.holds_guest();
+  if (stage_ == stage::waits && disks_answer && !is_moving)
     ask_qemu();
   else if (stage_ == stage::waits && saves() && now_ms >= since_ms_ + disks_wait_ms)
-    fail("its guest has waited for the copies of its disks for " +
+    fail(std::string{"its guest has waited for "} +
+         (is_moving ? "the end of its move" : "the copies of its disks") + " for " +
          std::to_string(disks_wait_ms / 1000) + " s");
   else if (stage_ == stage::streams)
     follow_stream(disks_answer);

@@ -11,6 +11,7 @@
 #include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/guard_move.hpp"
 #include "runtime/guard/memory_digest.hpp"
+#include "runtime/guard/memory_keeper.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -175,6 +176,17 @@ TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_
   (void)qemu_says("completed");
   decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
   EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
+}
+
+TEST_F(moving_guard, a_guest_that_is_to_be_suspended_waits_for_the_end_of_its_move) {
+  start("tcg");
+  (void)leave();
+  memory_keeper keeper{qemu_, *memory_, state_, false};
+  keeper.save(0, now_ms_);
+  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms - 1, true);
+  EXPECT_EQ(state_.kept.is, kept_memory::step::saving);
+  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms, true);
+  EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
 }
 
 TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_the_end) {
