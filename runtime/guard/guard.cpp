@@ -116,6 +116,7 @@ tl::expected<void, error> guard::prepare() {
   state_.guard_pid = static_cast<std::uint64_t>(::getpid());
   state_.guard_start = process_start_time(::getpid()).value_or(0);
   state_.boot = boot_id_hash();
+  state_.is_arriving = plan_.arrives_as != 0;
   publish(false);
   return {};
 }
