@@ -5,8 +5,12 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "actors/audit.hpp"
+#include "actors/post.hpp"
 #include "actors/snapshot_worker.hpp"
+#include "messages/proto.hpp"
 #include "runtime/backups/service.hpp"
 #include "runtime/base/background.hpp"
 #include "runtime/base/names.hpp"
@@ -14,6 +18,7 @@
 #include "runtime/state/policy_view.hpp"
 #include "runtime/state/rights.hpp"
 #include "runtime/storage/snapshots.hpp"
+#include "runtime/words/reasons.hpp"
 
 namespace blixard::actors {
 namespace {
@@ -43,6 +48,21 @@ blixard::backups::checked save_state(state::snapshot_view view, const shared_fac
   let_go_of(std::move(view), pace, facts);
   if (!whole || !out) return tl::unexpected(system_error("cannot write " + path, code));
   return {};
+}
+
+pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::Who& who,
+                          node_id self) {
+  const auto& newest = gone.back();
+  pb::Event note;
+  *note.mutable_who() = who;
+  note.set_noun("vm");
+  note.set_tenant(newest.store().tenant());
+  note.set_name(newest.store().vm());
+  note.set_node(self.value());
+  *note.mutable_why() = words::make_reason(
+      pb::Why::BACKUP_WAS_DELETED, {static_cast<std::uint64_t>(newest.taken_ms()), gone.size()},
+      {newest.store().url()});
+  return note;
 }
 
 }  // namespace
@@ -78,13 +98,18 @@ void follow_runs(const state::machine& machine, const shared_facts& facts, state
   service->begin(std::move(work));
 }
 
-pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts,
+pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts, const links& to,
                          const pb::Query& q) {
   const auto& errand = q.store_errand();
   if (!errand.again()) tell_targets(machine, facts);
   blixard::backups::errand_facts known;
   known.sees = [asker = machine.rights_of(q.who())](std::string_view tenant) {
     return asker.sees(tenant.empty() ? state::everywhere : tenant);
+  };
+  known.on_deleted = [&to, who = q.who(), self = facts.self](const auto& gone) {
+    const frame_header header{.kind = frame_kind::local, .request = note_offered};
+    post(to.router,
+         local_request{frame::make(header, to_slice(note_of_deleted(gone, who, self))), nullptr});
   };
   if (const auto vm = machine.vm(tenant_or_default(errand.remove().tenant()), errand.remove().vm()))
     known.vm_id = vm->id();

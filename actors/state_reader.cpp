@@ -614,7 +614,7 @@ void state_reader::about_images(const origin& from, const pb::Query& q, const fr
 
 void state_reader::about_stores(const origin& from, const pb::Query& q,
                                 const frame_ptr& /*frame*/) {
-  auto a = answer_errand(machine_, facts_, q);
+  auto a = answer_errand(machine_, facts_, to_, q);
   complete_header(a);
   answer(from, a);
 }

@@ -140,6 +140,7 @@ class errand_run {
     ids.reserve(going.size());
     for (const auto& one : going) ids.push_back(one.id());
     if (auto done = in.forget(ids); !done) return done;
+    if (facts_.on_deleted) facts_.on_deleted(going);
     for (const auto& one : going) add(one);
     const bool is_written = is_in_use(which) && !are_all;
     if (is_written) spare("their room is freed within a week, by the VM's policy");

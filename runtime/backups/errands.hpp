@@ -28,6 +28,8 @@ struct errand_facts {
   std::uint64_t vm_id = 0;  // of the VM that has the errand's name now; 0: none has
   /// Whether who asks may hear of a tenant. Empty stands for what belongs to none.
   std::function<bool(std::string_view tenant)> sees;
+  /// Hears of the backups of one store, oldest first, as soon as they are gone.
+  std::function<void(const std::vector<pb::StoredBackup>&)> on_deleted;
 };
 
 /// Blocks.

@@ -135,6 +135,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::BACKED_UP, {"backup.done"}},
     {reason::BACKUP_FAILED, {"backup.failed"}},
     {reason::BACKUP_LATE, {"backup.late"}},
+    {reason::BACKUP_WAS_DELETED, {"backup.delete"}},
     {reason::SNAPSHOT_FAILED, {"snapshot.failed"}},
     {reason::SNAPSHOT_LATE, {"snapshot.late"}},
     {reason::SNAPSHOT_EXPIRED, {"snapshot.expired"}},

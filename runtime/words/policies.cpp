@@ -43,6 +43,15 @@ std::string late_text(const char* what, const reason& why) {
                        : "the last good one is of " + format_utc(good_ms));
 }
 
+std::string deleted_text(const reason& why) {
+  const auto taken = format_utc(static_cast<std::int64_t>(number_of(why, 0)));
+  const auto count = number_of(why, 1);
+  const auto from = " deleted from " + name_of(why, 0);
+  return count <= 1
+             ? "its backup of " + taken + " was" + from
+             : std::to_string(count) + " of its backups were" + from + ", the newest of " + taken;
+}
+
 std::string switch_skipped_text(const reason& why) {
   const bool fits_nowhere = number_of(why, 1) == static_cast<std::uint64_t>(errc::unplaceable);
   return std::string{number_of(why, 0) == pb::Policy::START ? "not started" : "not stopped"} +
@@ -83,6 +92,8 @@ std::string of_policy(const reason& why, const std::string& cause) {
       return "its snapshot " + name_of(why, 1) + " was deleted" + by_policy(why);
     case reason::BACKUP_LATE:
       return late_text("backup", why);
+    case reason::BACKUP_WAS_DELETED:
+      return deleted_text(why);
     case reason::SNAPSHOT_LATE:
       return late_text("snapshot", why);
     case reason::RUN_CANCELLED:

@@ -84,6 +84,8 @@ class Stores(BackedUp):
         one.ok("policy", "delete", "nightly")
         self.assertEqual(len(self.listed(one)), 2)
         self.assertEqual([b["taken_ms"] for b in one.ok(*delete)["backups"]], [ours["taken_ms"]])
+        (event,) = eventually("it is told", lambda: one.ok("event", "list", "--kind", "backup.delete")["events"])
+        self.assertIn(f"was deleted from {self.target}", event["text"])
         self.assertEqual([f for f in (self.target / ours["path"] / "data").rglob("*") if f.is_file()], [])
         self.assertEqual([s["path"] for s in other.ok("backup", "list")["stores"]], [theirs["path"]])
 
