@@ -52,6 +52,28 @@ std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target
   return out;
 }
 
+/// `with_emptied`: also those that have lost their last backup.
+tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
+                                                              bool with_emptied,
+                                                              const restic_options& options) {
+  auto entries = catalog_of(target, options).snapshots();
+  if (!entries) return tl::unexpected(of_target(entries.error(), target));
+  std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
+  std::map<std::string, pb::BackupStore> by_path;
+  for (const auto& entry : *entries) {
+    const auto one = store_in(entry, target);
+    if (!one) continue;
+    if (!entry.has("emptied"))
+      by_path.emplace(one->path(), *one);
+    else if (!with_emptied)
+      by_path.erase(one->path());
+  }
+  std::vector<pb::BackupStore> out;
+  out.reserve(by_path.size());
+  for (auto& [path, one] : by_path) out.push_back(std::move(one));
+  return out;
+}
+
 }  // namespace
 
 tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
@@ -81,28 +103,14 @@ store::done announce(const backup_target& target, const pb::BackupStore& which, 
 
 tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_target& target,
                                                                 const restic_options& options) {
-  auto entries = catalog_of(target, options).snapshots();
-  if (!entries) return tl::unexpected(of_target(entries.error(), target));
-  std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
-  std::map<std::string, pb::BackupStore> by_path;
-  for (const auto& entry : *entries) {
-    const auto one = store_in(entry, target);
-    if (one && entry.has("emptied"))
-      by_path.erase(one->path());
-    else if (one)
-      by_path.emplace(one->path(), *one);
-  }
-  std::vector<pb::BackupStore> out;
-  out.reserve(by_path.size());
-  for (auto& [path, one] : by_path) out.push_back(std::move(one));
-  return out;
+  return stores_of(target, false, options);
 }
 
 tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_target& target,
                                                                 std::string_view tenant,
                                                                 std::string_view vm,
                                                                 const restic_options& options) {
-  const auto stores = list_stores(target, options);
+  const auto stores = stores_of(target, true, options);
   if (!stores) return tl::unexpected(stores.error());
   std::vector<pb::StoredBackup> out;
   std::optional<failure> damage;

@@ -29,7 +29,8 @@ namespace blixard::backups {
     const backup_target& target, const restic_options& options);
 
 /// Of all VMs that had this name, in whichever cluster; oldest first. Without tenant and VM: of the
-/// states of clusters. A store that is damaged is left out, unless no other has a backup.
+/// states of clusters. A store that is damaged is left out, unless no other has a backup. One that
+/// the catalog calls emptied is read all the same: a run may have written to it at that moment.
 [[nodiscard]] tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(
     const backup_target& target, std::string_view tenant, std::string_view vm,
     const restic_options& options);

@@ -121,8 +121,11 @@ class errand_run {
     for (const auto& in_store : going) {
       const auto had = std::ranges::count_if(
           *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
-      if (auto done = forget(target, in_store.second, had == std::ssize(in_store.second)); !done)
-        return done;
+      // Runs leave a damaged store for one with a higher number.
+      const bool is_left = last_good != all->rend() && last_good->store().path() > in_store.first;
+      const bool is_written = is_in_use(in_store.second.front().store()) && !is_left;
+      const bool are_all = had == std::ssize(in_store.second);
+      if (auto done = forget(target, in_store.second, is_written, are_all); !done) return done;
     }
     return {};
   }
@@ -131,9 +134,10 @@ class errand_run {
     if (std::ranges::find(report_.notes(), why) == report_.notes().end()) report_.add_notes(why);
   }
 
-  /// A run may take any lock away, so nobody else prunes a store that runs write to.
+  /// A run may take any lock away, so nobody else prunes a store that runs write to. Nor is such a
+  /// store called emptied: a run that is under way would not name it again.
   store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& going,
-                     bool are_all) {
+                     bool is_written, bool are_all) {
     const auto& which = going.front().store();
     const store in{target, which.path(), options_};
     std::vector<std::string> ids;
@@ -142,9 +146,11 @@ class errand_run {
     if (auto done = in.forget(ids); !done) return done;
     if (facts_.on_deleted) facts_.on_deleted(going);
     for (const auto& one : going) add(one);
-    const bool is_written = is_in_use(which) && !are_all;
-    if (is_written) spare("their room is freed within a week, by the VM's policy");
-    if (const auto pruned = is_written ? store::done{} : in.prune(); !pruned)
+    if (is_written) {
+      spare("their room is freed within a week, by the VM's policy");
+      return {};
+    }
+    if (const auto pruned = in.prune(); !pruned)
       spare("their room was not freed: " + pruned.error().message);
     return are_all ? announce(target, which, false, options_) : store::done{};
   }

@@ -202,6 +202,33 @@ TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
   EXPECT_FALSE(from.dump("a1", "disk.qcow2", folder / "disk", 4));
 }
 
+TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) {
+  const auto path = path_of_vm(0, "default", "web", 7);
+  const auto entry = [&](const std::string& more) {
+    return R"({"id":"c1","tags":["cluster=0","store=)" + path + "\"," + more + "]}";
+  };
+  restic(R"("catalog snapshots"*) cat catalog ;;)");
+  ASSERT_TRUE(write_file(
+      folder / "catalog",
+      "[" + entry(R"("since=1","used")") + "," + entry(R"("since=2","emptied")") + "]", false));
+  ASSERT_TRUE(write_file(folder / "listed", R"([{"id":"a1","tags":["taken=3"]}])", false));
+  pb::StoreErrand errand;
+  errand.mutable_remove()->set_vm("web");
+  errand.mutable_remove()->set_all(true);
+  std::size_t deleted = 0;
+  errand_facts facts;
+  facts.targets = {work.target};
+  facts.vm_id = 7;
+  facts.on_deleted = [&](const auto& gone) { deleted += gone.size(); };
+  ASSERT_TRUE(do_errand(errand, facts, {}));  // it is found, whatever the catalog says
+  EXPECT_EQ(deleted, 1U);
+  EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
+
+  facts.vm_id = 0;  // no run will come
+  ASSERT_TRUE(do_errand(errand, facts, {}));
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
+}
+
 TEST_F(runs, of_errands_are_bounded_and_each_is_its_askers) {
   restic("*) hang ;;");
   errands all;
