@@ -211,7 +211,10 @@ class backup_run {
     if (!added) return tl::unexpected(added.error());
     end_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
-    return to.check(run_.subset(), parts_read).and_then([&] { return to.mark_good(added->id); });
+    auto done = to.check(run_.subset(), parts_read);
+    // restic also calls a store damaged when the target has failed to deliver a file for a while.
+    if (!done && done.error().cause == trouble::damaged) done = to.check(run_.subset(), parts_read);
+    return done.and_then([&] { return to.mark_good(added->id); });
   }
 
   /// The new backup is not among them: only those that were there before it can go.

@@ -6,7 +6,8 @@
 // forgets it. Nothing is forgotten before there is a new good backup.
 //
 // restic trusts what a store says it has, so new backups would share an old one's damage. A store
-// that fails its check is therefore never written again: the run begins the next one, VM.ID-2.
+// that fails its check twice is therefore never written again: the run begins the next one,
+// VM.ID-2.
 #pragma once
 
 #include <cstdint>

@@ -168,6 +168,13 @@ TEST_F(runs, leave_damaged_stores_up_to_a_limit) {
   EXPECT_THAT(run().said(), HasSubstr("-8 is damaged"));
 }
 
+TEST_F(runs, leave_a_store_only_when_two_checks_agree) {
+  restic(R"(" check"*) [ -e once ] || { touch once; fail "repository contains errors"; } ;;)");
+  EXPECT_EQ(run().store(), path_of_cluster(0));
+  restic(R"(" check"*) fail "repository contains errors" ;;)");
+  EXPECT_EQ(run().store(), path_of_cluster(0) + "-2");
+}
+
 TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
   restic(R"(*) cat /proc/$$/cmdline /proc/$$/environ >seen; cat /dev/fd/3 /dev/fd/3; nice ;;)");
   const auto said = run_restic(target(), "s", {{"version"}}, {}).value();
