@@ -45,6 +45,11 @@ tl::expected<unique_fd, error> open_tap(const std::string& name) { return open(n
 
 bool own_tap(const std::string& name) { return open(name, 1).has_value(); }
 
+bool remove_idle_tap(const std::string& name) {
+  const auto fd = open(name, 1);
+  return fd && ::ioctl(fd->get(), TUNSETPERSIST, 0) == 0;
+}
+
 tl::expected<unique_fd, error> open_tap(const std::string& name, const std::string& space) {
   if (space.empty()) return open_tap(name);
   tl::expected<unique_fd, error> out;

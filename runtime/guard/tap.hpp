@@ -32,5 +32,7 @@ inline constexpr int taps_max = 8;
 /// The same for a link that was made without an owner, as programs of the first release do. False:
 /// its VM has it open, so that nobody else can have it either.
 bool own_tap(const std::string& name);
+/// False: somebody has it open, and it stays.
+[[nodiscard]] bool remove_idle_tap(const std::string& name);
 
 }  // namespace blixard::vm

@@ -349,7 +349,10 @@ void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
 void carrier::make_taps(const plan& wanted, const kernel_state& there) {
   const link_state nothing;
   ownerless_.clear();
+  unused_.merge(ahead_);
+  ahead_ = wanted.taps_ahead;
   for (const auto& tap : wanted.taps) {
+    unused_.erase(tap);
     const auto found = there.links.find(tap);
     const auto& now = found == there.links.end() ? nothing : found->second;
     if (!is_set(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
@@ -368,11 +371,21 @@ void carrier::own_taps() {
   std::erase_if(ownerless_, [](const std::string& tap) {
     return ::if_nametoindex(tap.c_str()) == 0 || vm::own_tap(tap);
   });
+  remove_unused_taps();
+}
+
+/// A VM that has not come live may have been started here since, and have its link open.
+void carrier::remove_unused_taps() {
+  std::erase_if(unused_, [this](const std::string& tap) {
+    if (!vm::remove_idle_tap(tap)) return false;
+    links_.erase(tap);
+    return true;
+  });
 }
 
 /// What is no longer wanted of ours.
 void carrier::remove_links(const plan& wanted) {
-  std::set<std::string> stays_too;
+  auto stays_too = unused_;
   for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
   batch gone;
   for (auto it = links_.begin(); it != links_.end();) {

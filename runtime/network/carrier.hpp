@@ -86,6 +86,7 @@ class carrier {
   void set_filter(const std::string& text);
   void set_bridge_filter(const std::string& text);
   void forget_wrong_flows(const plan& wanted);
+  void remove_unused_taps();
   void forget_flows_that_left(const plan& wanted);
   void note(const std::string& what) { complaints_ += (complaints_.empty() ? "" : "; ") + what; }
   void tell(const std::string& what) { news_ += (news_.empty() ? "" : "; ") + what; }
@@ -109,6 +110,8 @@ class carrier {
   std::string filter_, bridge_filter_;
   std::map<std::string, std::string> published_;  // as of plan
   std::set<std::string> seated_;                  // addresses of the VMs here
+  std::set<std::string> ahead_;                   // plan::taps_ahead
+  std::set<std::string> unused_;  // were among them, and go once nobody has them open
   std::string complaints_;
   std::string news_;
 };

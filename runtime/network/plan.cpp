@@ -189,6 +189,7 @@ class planner {
     const bool runs_here = node_id{vm.node()} == here_.self;
     // Of one that comes with its memory the link is there before it; what leads to it is not.
     const bool has_link = runs_here || comes_to(vm, here_.self);
+    if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(nic.mac()));
     const auto direct = state::bridge_itself(nic.network());
     const auto network = networks_.find(nic.network());
     if (!direct && network == networks_.end()) return;

@@ -41,6 +41,7 @@ inline constexpr std::uint32_t rule_priority = 77;
 
 struct plan {
   std::set<std::string> taps;
+  std::set<std::string> taps_ahead;      // of these, those of VMs that are still to come
   std::set<vlan> vlans;                  // that VMs of this host are on
   std::set<std::string> from_localhost;  // links to which ports of 127.0.0.1 lead
   bool forwards = false;                 // the host has packets to forward

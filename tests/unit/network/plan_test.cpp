@@ -110,6 +110,7 @@ TEST_F(host_plan, a_vm_that_comes_live_has_its_link_first_and_its_route_with_the
   const auto there = changed(all(), [](pb::Vm& vm) { vm.set_node(2); });
   const auto before = plan_for(coming, {.self = node_id{2}, .address = "10.99.0.2"});
   EXPECT_THAT(before.taps, ::testing::ElementsAre("bxt0a4d0002"));
+  EXPECT_EQ(before.taps_ahead, before.taps);
   EXPECT_EQ(before.steps.at("4 10.77.0.2").make, route_to(2, "10.77.0.2"));
   EXPECT_FALSE(is_same_for_networks(all(), coming));
   EXPECT_TRUE(has_hand_over(coming, there));
