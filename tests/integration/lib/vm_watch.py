@@ -14,6 +14,7 @@ import os
 import pathlib
 import re
 import shlex
+import signal
 import threading
 
 import alone
@@ -87,7 +88,17 @@ class VmWatch:
         except (OSError, ValueError):
             state = {}
         is_away = state.get("is_arriving") or state.get("memory", {}).get("is") == "whole"
-        return not is_away and computes(pid)
+        return not is_away and computes(pid) and not self._is_killed(pid)
+
+    @staticmethod
+    def _is_killed(pid):
+        """One that was frozen is not so any more while the kernel takes it apart."""
+        try:
+            status = pathlib.Path(f"/proc/{pid}/status").read_text(errors="replace")
+        except OSError:
+            return True
+        pending = re.findall(r"^S(?:ig|hd)Pnd:\s*(\w+)", status, re.M)
+        return any(int(mask, 16) >> (signal.SIGKILL - 1) & 1 for mask in pending)
 
     def stop(self):
         self.stopping.set()

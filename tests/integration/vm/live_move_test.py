@@ -201,7 +201,8 @@ class Storm(Moves):
                         pass
 
         # A guard that stands for longer than a lease is beyond what is promised.
-        is_long = MOVES and part != "guard" and self.random.random() < 0.2
+        stops_guard = fault.what == "suspended" and part in ("guard", "host")
+        is_long = MOVES and not stops_guard and self.random.random() < 0.2
         send(signal.SIGKILL if fault.what == "killed" else signal.SIGSTOP)
         time.sleep(LEASE_SECONDS if is_long else self.random.uniform(0, 1))
         if fault.what == "suspended":
