@@ -101,7 +101,8 @@ class run_ending : at_work {
     was_cancelled_ = policy_view{tables}.is_cancelled(run_);
   }
 
-  /// `failure`: none where its node says that it went well. `was_lost`: its node says nothing.
+  /// `failure`: none where its node says that it went well. `was_lost`: its node says nothing,
+  /// or its VM has gone to another one.
   void end(const pb::RunEnd& news, reason failure, bool was_lost) {
     remove_run(*this, run_);
     if (was_cancelled_ && failure.code() != reason::NOTHING)
@@ -330,7 +331,12 @@ void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer) {
     failure.set_said(news.said().empty() ? "error " + std::to_string(news.error())
                                          : bounded(news.said(), run_text_max_bytes));
   }
-  run_ending{w, *run}.end(news, std::move(failure), false);
+  // A VM that has moved away from its run gives no snapshot there, and will on its new node.
+  const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
+  const bool was_left = vm && vm->node() != run->node() &&
+                        w.vms_and_nodes.is_there(node_id{vm->node()}) &&
+                        !policy_view{w.tables}.is_cancelled(*run);
+  run_ending{w, *run}.end(news, std::move(failure), was_left);
   answer.mutable_done();
 }
 

@@ -374,6 +374,18 @@ TEST_F(policies, two_policies_take_turns_at_a_vm_also_while_it_changes_its_node)
   EXPECT_EQ(run_on(2).policy(), "offsite");
 }
 
+TEST_F(policies, a_run_that_fails_behind_its_vm_follows_it_at_once) {
+  copied_vm("db");
+  nightly();
+  at(day + 2 * hour);
+  ASSERT_EQ(does("vm_move { name: 'db' to: 2 }").message(), "");
+  f.observe("db", pb::PHASE_STOPPED);
+  fail(1);
+  EXPECT_EQ(run_on(2).attempt(), 2U);
+  fail(2);
+  EXPECT_EQ(run_on(2).id(), 0U) << "this failure is not for the move";
+}
+
 TEST_F(policies, a_run_that_is_asked_for_begins_behind_the_command_and_has_one_attempt) {
   vm("db", 1);
   EXPECT_EQ(does("policy_run { vm: 'db' }").message(), "no policy backs up VM 'db'");
