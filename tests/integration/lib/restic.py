@@ -25,6 +25,7 @@ case $3 in */clusters/*) ;; *)
   while [ -e {folder}/hold-$step ]; do sleep 0.05; done
 esac
 case $step$3 in init/*) mkdir -p "$3" && exec cp -r {folder}/empty/. "$3" ;; esac
+if [ $step = check ] && [ -e {folder}/read-all ]; then set -- "$@" --read-data-subset=1/1; fi
 exec {program} "$@"
 """
 
@@ -76,6 +77,10 @@ class Restic:
         self.env = {"PATH": f"{self.folder}:{os.environ['PATH']}"}
         self.secrets = self.folder / "secrets"
         self.secrets.write_text(f"RESTIC_PASSWORD={PASSPHRASE}\n")
+
+    def read_all(self):
+        """From now on each check reads the whole store, as those of 30 nights do together."""
+        (self.folder / "read-all").touch()
 
     def hold(self, step):
         """Before that step on the store of a VM."""

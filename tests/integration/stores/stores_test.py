@@ -10,7 +10,7 @@ from backed_up import BackedUp  # finds the library
 import counting_disk
 import disk
 import restic
-from harness import eventually, is_alive, main, run
+from harness import PATIENCE, eventually, is_alive, main, run
 
 
 class Stores(BackedUp):
@@ -21,6 +21,9 @@ class Stores(BackedUp):
             return last > beyond and last
 
         return eventually("the guest counts", said)
+
+    def largest_pack(self, store):
+        return max((self.target / store / "data").glob("*/*"), key=lambda pack: pack.stat().st_size)
 
     def test_a_backup_has_all_disks_of_a_running_vm_and_needs_no_blixard_to_be_read(self):
         cluster = self.start("--stopped")
@@ -113,13 +116,13 @@ class Stores(BackedUp):
             subprocess.run(["umount", self.target], check=True)
         self.assertEqual(self.back_up(cluster)["warning"], "")
 
-    def test_a_store_that_has_lost_data_is_left_for_a_new_one(self):
+    def test_a_store_that_has_lost_data_or_has_a_flipped_byte_is_left_for_a_new_one(self):
         data = self.random.randbytes(1 << 20)
         cluster = self.stopped(more=data)
         cluster.ok(*self.policy())
         first = self.back_up(cluster)["path"]
         # What `prune` does beside a writer without a lock. The next `restic backup` exits with 0.
-        max((self.target / first / "data").glob("*/*"), key=lambda pack: pack.stat().st_size).unlink()
+        self.largest_pack(first).unlink()
         second = self.back_up(cluster)
         self.assertEqual(second["path"], first + "-2")
         self.assertIn("is damaged", second["warning"])
@@ -127,6 +130,16 @@ class Stores(BackedUp):
         third = self.back_up(cluster)
         self.assertEqual((third["path"], third["warning"]), (second["path"], ""))
         self.assertLess(third["added_bytes"], 10_000)
+
+        pack = self.largest_pack(third["path"])
+        content = bytearray(pack.read_bytes())
+        content[len(content) // 2] ^= 1
+        pack.chmod(0o600)
+        pack.write_bytes(content)
+        self.restic.read_all()
+        fourth = self.back_up(cluster)
+        self.assertEqual(fourth["path"], first + "-3")
+        self.assertIn("is damaged", fourth["warning"])
 
     def test_restic_and_its_node_may_be_killed_at_each_step(self):
         cluster = self.stopped()
@@ -180,6 +193,28 @@ class Stores(BackedUp):
         next(n for n in others if n is not leader).kill()
         eventually("restic is killed", lambda: not is_alive(pid))
         self.assertEqual([b for b in self.listed(node) if b[1]], [(kept, True)])
+
+    def test_another_node_takes_over_from_one_that_stands_still_past_its_lease(self):
+        cluster = self.start("--node", "2", nodes=3)
+        node, other = cluster[1], cluster[0]
+        cluster.ok("wait", "vm", "web", "--for=running", timeout=PATIENCE)
+        eventually("its disk has two good copies",
+                   lambda: [c["state"] for c in cluster.ok("disk", "show", "web")["copies"]] == ["sync"] * 2)
+        cluster.ok("vm", "stop", "web", "--force")
+        cluster.ok("wait", "vm", "web", "--for=stopped", timeout=PATIENCE)
+        cluster.ok(*self.policy("--cluster-state", "off"))
+        self.restic.hold("tag")
+        other.ok("policy", "run", "nightly")
+        pid = self.restic.held()
+        node.suspend()
+        try:
+            eventually("another node has got as far", lambda: self.restic.held() != pid)
+        finally:
+            node.resume()
+        eventually("the first restic is killed", lambda: not is_alive(pid))
+        self.restic.let_go()
+        good_ms = eventually("it is good", lambda: cluster.ok("vm", "show", "web")["policies"][0]["good_ms"])
+        self.assertEqual(self.listed(other), [(good_ms, True)])
 
 
 if __name__ == "__main__":
