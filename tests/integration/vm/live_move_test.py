@@ -78,12 +78,12 @@ class Moves(Case):
         return self.nodes.node(number).data / "vms" / str(self.id)
 
     def guard_on(self, number):
-        """Its state; empty: there is none."""
+        """Its state; empty: there is none, or it has not started its QEMU."""
         try:
             state = json.loads((self.folder_on(number) / "state.json").read_text())
         except (OSError, ValueError):
             return {}
-        return state if state["phase"] != "exited" and is_alive(state["guard_pid"]) else {}
+        return state if state["phase"] == "running" and is_alive(state["guard_pid"]) else {}
 
     def move(self, to, *flags):
         """Live, until it is there: how it went."""
@@ -97,12 +97,15 @@ class Moves(Case):
         return moved
 
     def await_step(self, step, source, target):
+        """False: the try was over before the step was seen."""
         ends = time.monotonic() + SETTLED_SECONDS
         has_begun = False
         while time.monotonic() < ends:
             here, there = self.guard_on(source), self.guard_on(target)
-            if STEPS[step](here, there) or (there and not there["is_arriving"]) or (has_begun and not there):
-                return
+            if STEPS[step](here, there):
+                return True
+            if (there and not there["is_arriving"]) or (has_begun and not there):
+                return False
             has_begun = has_begun or bool(there)
             time.sleep(0.002)
         self.fail(f"the move does not come to the step '{step}'")
@@ -123,7 +126,7 @@ class Storm(Moves):
                                 "--restarts", "1000", "--publish", f"{PUBLISHED}:7", *guest)["id"]
         self.watch = VmWatch(self.folder)
         self.addCleanup(self.watch.stop)
-        self.callers, self.boots = [], 0
+        self.callers, self.boots, self.hits = [], 0, 0
         self.settles(may_have_ended=True)
 
     # --- what must hold
@@ -224,7 +227,7 @@ class Storm(Moves):
             leader = self.nodes.leader().number
             with concurrent.futures.ThreadPoolExecutor(1) as beside:
                 told = beside.submit(self.nodes.ctl, "vm", "move", "web", "--to", str(target), "--live", *flags)
-                self.await_step(fault.step, source, target)
+                self.hits += self.await_step(fault.step, source, target)
                 may_have_ended = self.strike(fault, source, target, leader)
                 told.result()
         self.settles(may_have_ended)
@@ -242,7 +245,9 @@ class Storm(Moves):
             arrived += self.one_move(fault, verifies=number % 4 == 1)
             print(f"move {number} after {time.monotonic() - begin:.0f} s, "
                   f"{'%s %s when %s' % fault if fault else 'no fault'}: {arrived} at their target, "
-                  f"{self.boots} boots, {max(self.done())} records; none missing", file=sys.stderr, flush=True)
+                  f"{self.hits} faults at their step, {self.boots} boots, {max(self.done())} records; none missing",
+                  file=sys.stderr, flush=True)
+        self.assertTrue(self.hits or 0 < MOVES < 10, "no fault has met its step")
         self.assertIn("[blixard] start of web (qemu), which comes from another node with its memory", self.consoles())
 
 
