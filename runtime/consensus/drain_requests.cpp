@@ -7,6 +7,7 @@
 #include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
 #include "runtime/state/drains.hpp"
+#include "runtime/state/level.hpp"
 #include "runtime/state/machine.hpp"
 
 namespace blixard::consensus {
@@ -45,6 +46,7 @@ pb::VmMove move_for(const state::inventory& in, const pb::Node& node, const pb::
   pb::VmMove out;
   out.set_tenant(vm.spec().tenant());
   out.set_name(vm.spec().name());
+  out.set_else_cold(in.level >= state::live_moves_level);
   if (node.returning()) {
     if (state::why_not_back(in, vm, node_id{node.id()}).code() == pb::Why::NOTHING)
       out.set_to(node.id());

@@ -162,8 +162,7 @@ bool is_obvious(const reason& why) noexcept {
          why.code() == reason::COLD_NOT_RUNNING;
 }
 
-void choose_way(const at_work& w, const pb::MovePlan& plan, const pb::VmMove& request,
-                bool is_no_clients, pb::Vm& vm) {
+void choose_way(const at_work& w, const pb::MovePlan& plan, const pb::VmMove& request, pb::Vm& vm) {
   note(vm, w.now(),
        make_reason(plan.live() ? reason::TOLD_TO_MOVE_LIVE : reason::TOLD_TO_MOVE, {plan.to()}));
   if (w.level() < live_moves_level) return;
@@ -171,7 +170,7 @@ void choose_way(const at_work& w, const pb::MovePlan& plan, const pb::VmMove& re
   if (!moving.live()) moving.Clear();
   moving.set_live(plan.live());
   moving.set_verify(request.verify());
-  moving.set_else_cold(request.else_cold() || is_no_clients);
+  moving.set_else_cold(request.else_cold());
   if (plan.live()) return;
   *moving.mutable_why() = plan.why();
   if (!is_obvious(plan.why()))
@@ -207,7 +206,7 @@ bool begin(const at_work& w, const pb::VmMove& request, pb::Vm& vm, pb::Answer& 
     }
     withdraw_removals(w.vms_and_nodes, vm, to);
   }
-  choose_way(w, *plan, request, is_no_clients, vm);
+  choose_way(w, *plan, request, vm);
   return true;
 }
 

@@ -69,6 +69,7 @@ TEST_F(a_drained_node, is_done_when_what_left_it_runs) {
   const auto id = drain();
   ASSERT_THAT(tick(), ElementsAre("live", "cold"));
   EXPECT_TRUE(f.vm("live").moving().live());
+  EXPECT_TRUE(f.vm("live").moving().else_cold());
   EXPECT_FALSE(f.vm("cold").moving().live());
   for (const auto* name : {"live", "cold"}) leaves(name);
   EXPECT_THAT(task(id).waiting(),

@@ -167,8 +167,15 @@ TEST_F(live_move, is_tried_three_times_and_then_the_vm_stays) {
   EXPECT_EQ(taken_on(2), 0U);
 }
 
+TEST_F(live_move, of_a_client_that_has_no_name_does_not_go_on_cold) {
+  give("vm_move { name: 'web' to: 2 only_live: true }");  // as in a cluster without TLS
+  for (std::uint32_t n = 0; n < move_tries_max; ++n) try_fails();
+  EXPECT_EQ(web().move_to(), 0U);
+  EXPECT_EQ(web().moved().outcome(), pb::Moved::FAILED);
+}
+
 TEST_F(live_move, of_the_cluster_itself_goes_on_cold_after_the_last_try) {
-  give("vm_move { name: 'web' to: 2 }");
+  give("vm_move { name: 'web' to: 2 else_cold: true }");
   for (std::uint32_t n = 0; n < move_tries_max; ++n) try_fails();
   EXPECT_TRUE(is_leaving(web()));
   EXPECT_EQ(last_event(),
