@@ -66,6 +66,8 @@ void end_arrival(pb::Vm& vm, pb::Moved::Outcome outcome) {
 }
 
 void follow_move(const pb::Vm* old, pb::Vm& now) {
+  // One that waits for a node would find its own room, ports and group taken on the target.
+  if (now.node() == 0 && now.has_move()) now.clear_move_to();
   if (now.move_to() == 0) {
     now.clear_move();
     now.clear_moving();

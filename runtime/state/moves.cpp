@@ -140,9 +140,7 @@ class move_planner {
     if (level_ < live_moves_level) return make_reason(reason::COLD_BY_LEVEL);
     if (request_.cold()) return make_reason(reason::COLD_AS_ASKED);
     if (is_leaving(vm_)) return make_reason(reason::COLD_NOT_RUNNING);  // it was told to end
-    auto why = why_not_live(vm_, *all_.node(node_id{vm_.node()}), *all_.node(to), level_);
-    if (why.code() != reason::NOTHING || vm_.live()) return why;
-    return vm_.has_not_live() ? vm_.not_live() : make_reason(reason::COLD_BY_LEVEL);
+    return why_not_live(vm_, *all_.node(node_id{vm_.node()}), *all_.node(to), level_);
   }
 
   const fleet& all_;

@@ -225,6 +225,17 @@ TEST_F(live_move, has_its_room_kept_on_the_target_as_a_cold_one_has) {
   EXPECT_EQ(taken_on(2), 7 * GiB);
 }
 
+TEST_F(live_move, keeps_no_room_for_a_vm_that_its_node_has_given_up) {
+  move();
+  ASSERT_EQ(taken_on(2), 3 * GiB);
+  auto one = f.one_of("web", pb::PHASE_FAILED);
+  one.set_gave_up(true);
+  f.report(1, one);
+  ASSERT_EQ(web().node(), 0U);
+  EXPECT_EQ(web().move_to(), 0U);
+  EXPECT_EQ(taken_on(2), 0U) << "the VM could not be placed there beside itself";
+}
+
 TEST_F(live_move, is_planned_without_a_change_and_refused_where_it_would_be_cold) {
   const auto plan = [&] {
     return f.ask(from_text<pb::Query>("move_plan { name: 'web' to: 3 }")).move_plan();
