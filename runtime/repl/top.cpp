@@ -16,6 +16,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/procedure.hpp"
+#include "runtime/repl/vm_move.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -342,8 +343,11 @@ std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan) {
 
 invocation as_run_for(output to, invocation inv) {
   if (to.json && !inv.has("-o")) inv.flags["-o"] = {"json"};
-  const bool refreshes = to.terminal && inv.value("-o") != "json" && inv.spec->steps == make_top &&
-                         !inv.has("--once") && top_wanted(inv).has_value();
+  const bool is_watched = to.terminal && inv.value("-o") != "json";
+  if (is_watched && inv.spec->steps == make_move && !inv.has("--no-wait"))
+    inv.flags["--until-done"] = {""};
+  const bool refreshes = is_watched && inv.spec->steps == make_top && !inv.has("--once") &&
+                         top_wanted(inv).has_value();
   if (!refreshes) return inv;
   std::vector<std::string> words{"watch", std::string{inv.spec->group}, "top"};
   for (const auto& [flag, values] : inv.flags) {

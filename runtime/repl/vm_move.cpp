@@ -84,6 +84,12 @@ std::string standstill_text(const pb::Moved& moved) {
          (moved.verified() ? ", and its memory was equal on both nodes" : "");
 }
 
+/// Nothing copies the disk of a VM that is stopped.
+bool is_stuck(const pb::Vm& vm) {
+  return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
+         !is_ready_to_move(vm);
+}
+
 class moving final : public procedure {
  public:
   explicit moving(const procedure_plan& plan)
@@ -165,6 +171,11 @@ class moving final : public procedure {
   task::step look_at(command_result got, task_clock now) {
     const auto& vm = got.answer->vm();
     if (id_ == 0) return finish_with(std::move(got));  // moves have no numbers below level 2
+    if (vm.move().index() == id_ && is_stuck(vm))
+      return finish_with(make_error(
+          errc::invalid_state,
+          move_.name() + " was stopped before its disk was on node " + inv_.names().of(to_),
+          "`" + about("vm start") + "`, then move it again: a copy is made while it runs"));
     if (vm.move().index() == id_ || vm.arrival().moved().index() == id_)
       return wait(now, move_.name() + " moves " + move_text(vm, inv_.names()));
     const auto& moved = vm.moved();
@@ -217,11 +228,12 @@ build::result build::vm_move(const invocation& i, const request_context& c) {
   return move_of(i).and_then([&](const pb::VmMove& move) { return propose_move(move, c); });
 }
 
-/// Scripts that read JSON get the first answer, as they always did.
+/// Without these flags it is one command, with the answer and the exit code that scripts know. On a
+/// terminal as_run_for() adds --until-done.
 std::unique_ptr<procedure> make_move(const procedure_plan& plan) {
   const auto& inv = plan.inv;
   const bool is_read = plan.who == asker::person && inv.value("-o") != "json";
-  if (!inv.has("--abort") && (is_read || inv.has("--until-done")))
+  if (!inv.has("--abort") && (inv.has("--until-done") || (is_read && inv.has("--no-wait"))))
     return std::make_unique<moving>(plan);
   return insists_on_live(inv) ? make_from_level(plan, live_moves_level) : nullptr;
 }

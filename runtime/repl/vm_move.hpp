@@ -24,7 +24,7 @@ inline constexpr std::array move_flags{
     flag_spec{.name = "--live", .help = "refuse if it would have to be shut down"},
     flag_spec{.name = "--verify", .help = "live, and compare its memory on both nodes first"},
     flag_spec{.name = "--abort", .help = "cancel the move, if the VM has not left yet"},
-    flag_spec{.name = "--until-done", .help = "wait until it has moved, also with -o json"},
+    flag_spec{.name = "--until-done", .help = "wait until it has moved, as on a terminal"},
     flag_spec{.name = "--no-wait", .help = "only begin it: `vm show` says how far it is"},
     tenant};
 

@@ -2,10 +2,12 @@
 #include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 
+#include <optional>
 #include <string>
 
 #include "messages/cluster.pb.h"
 #include "runtime/repl/task.hpp"
+#include "runtime/repl/top.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -21,8 +23,8 @@ struct vm_move : testing::Test {
   task::step last;
   std::size_t replies = 0;
 
-  void type(const std::string& line) {
-    work.emplace(*parse_command(*split_words(line)), operation_id{}, 10'000);
+  void type(const std::string& line, output to = {.terminal = true}) {
+    work.emplace(as_run_for(to, *parse_command(*split_words(line))), operation_id{}, 10'000);
     last = work->start({1, 0});
     replies = 0;
   }
@@ -81,11 +83,36 @@ TEST_F(vm_move, fails_with_the_reason_where_the_vm_stays) {
   EXPECT_EQ(last.result->failure.code, errc::cancelled);
 }
 
+TEST_F(vm_move, waits_as_its_flags_say_wherever_its_answer_goes) {
+  const auto ends_at_once = [&](const std::string& line, output to) {
+    type(line, to);
+    answer("move_plan { from: 1 to: 2 live: true }");
+    answer(moves_live_to_2);
+    return last.what == task::step::kind::finish;
+  };
+  EXPECT_FALSE(ends_at_once("vm move web --until-done", {.terminal = false}));
+  EXPECT_TRUE(ends_at_once("vm move web --no-wait", {.terminal = true}));
+}
+
+TEST_F(vm_move, does_not_wait_for_the_disk_of_a_vm_that_was_stopped_meanwhile) {
+  begin_live();
+  answer(
+      "vm { node: 1 move_to: 2 move { index: 9 } desired: DESIRED_STOPPED phase: PHASE_STOPPED "
+      "disks { copies { node: 2 state: COPY_OUT } } }");
+  ASSERT_EQ(last.what, task::step::kind::finish);
+  EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was on node 2");
+}
+
 TEST_F(vm_move, is_one_command_for_scripts_and_for_earlier_releases) {
   const auto as_released = R"(tenant: "default" name: "web" anywhere: true)";
   const auto unsupported = "error: " + std::to_string(static_cast<int>(errc::unsupported));
   type("vm move web -o json");
   EXPECT_EQ(command(), as_released);
+  type("vm move web", {.terminal = false});
+  EXPECT_EQ(command(), as_released);
+  answer(moves_live_to_2);
+  ASSERT_EQ(last.what, task::step::kind::finish);
+  EXPECT_TRUE(last.result->ok());
   type("vm move web");
   answer(unsupported);
   EXPECT_EQ(command(), as_released);
