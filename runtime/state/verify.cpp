@@ -96,7 +96,7 @@ void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer&
                   "VM " + quote(vm.spec().name()) +
                       " runs on the copy that differs from all others, and a repair would "
                       "overwrite them with it",
-                  "`vm move " + vm.spec().name() + " --to " + other + "` first");
+                  "`vm move " + vm.spec().name() + " --to " + other + " --cold` first");
   } else if (!vm.has_verifying() ||
              (request.repair() && vm.verifying().repair_from() != repair_from)) {
     auto& asked = begin_verifying(w, vm);

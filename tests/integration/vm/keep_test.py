@@ -126,7 +126,7 @@ class Keep(Case):
         self.assertTrue(rotten() and in_sync(), "a comparison changes nothing")
         self.assertIn("in 1 block of 64 KiB", cluster.ok("vm", "show", "db")["events"][-1]["text"])
         hint = cluster.ctl("disk", "verify", "db", timeout=SECONDS)[1]["error"]["hint"]
-        self.assertRegex(hint, r"keeps the copy where the VM runs.*`vm move db --to \S+` first")
+        self.assertRegex(hint, r"keeps the copy where the VM runs.*`vm move db --to \S+ --cold` first")
         eventually(metric, lambda: metric() == "blixard_vm_copies_differing 1")
         self.assertEqual(self.verify(cluster, "--repair"), (0, 1, True))
         eventually("it is repaired", lambda: not rotten() and in_sync(), SECONDS)
