@@ -9,6 +9,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/node_names.hpp"
+#include "runtime/repl/noun.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 
