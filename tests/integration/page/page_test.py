@@ -274,6 +274,14 @@ class Stories(unittest.TestCase):
         b.click("Copy a file out of it")
         b.fill("From", "first:/etc/hostname" + ENTER)
         b.sees("agent", "dialog [role=alert]")
+        for item, button in (("List its backups", None), ("Test its backup", "Test"),
+                             ("Restore a backup beside it", "Restore")):
+            self.open("vm/default/first")
+            b.click("More")
+            b.click(item)
+            if button:
+                b.click(button, "dialog button")
+            b.sees("target", "dialog [role=alert]")
         self.open("vm/default/first")
         b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.folder))
         b.click("More")

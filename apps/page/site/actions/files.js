@@ -35,15 +35,18 @@ export const downloadBackup = vm => openForm('backup create (download)', {
   done: (_, line) => sayDone(`${fullName(vm)}: the browser saves its backup`, line),
 });
 
+export function sayRestored(vm, line) {
+  sayDone(`${fullName(vm)}: restored`, line);
+  go(vmLink(vm));
+}
+
 const restore = () => openForm('backup restore (upload)', {
   title: 'Restore a backup',
   text: 'Choose a backup that was downloaded here. The VM gets its former name, unless you give another one.',
   button: 'Restore',
   first: ['file', 'vm', 'tenant', 'stopped'],
-  done: (vm, line) => {
-    sayDone(`${fullName(vm)}: restored`, line);
-    go(vmLink(vm));
-  },
+  without: ['as'],
+  done: sayRestored,
 });
 
 /** An image without a tenant is everybody's, which takes an operator of all. */

@@ -9,7 +9,7 @@ import { openForm } from '../parts/form.js';
 import { prose } from '../parts/prose.js';
 import { sayDone } from '../parts/run.js';
 import { openCreate } from './create.js';
-import { copyIn, copyOut, downloadBackup } from './files.js';
+import { copyIn, copyOut, downloadBackup, sayRestored } from './files.js';
 
 const tenantOf = ({ tenant }) => tenant === 'default' ? {} : { tenant };
 const tenantFlag = ({ tenant }) => tenant === 'default' ? [] : ['--tenant', tenant];
@@ -64,6 +64,20 @@ function freeDisks({ tenant }) {
 
 export const backUp = vm => about(vm, 'backup run', 'Back up by its policy', 'vm', { button: 'Back up' });
 
+const listBackups = vm => about(vm, 'backup list', 'List its backups', 'vm', { first: [] });
+
+const testBackup = vm => about(vm, 'backup test', 'Test its backup', 'vm', {
+  first: ['taken', 'expect', 'within'],
+  done: ({ reason, note }, line) =>
+    sayDone(`${fullName(vm)}: its backup has passed its test: ${reason}${note && `; ${note}`}`, line),
+});
+
+const restoreBeside = vm => about(vm, 'backup restore', 'Restore a backup', 'vm', {
+  first: ['as', 'taken', 'stopped'],
+  values: { as: `${vm.name}-old` },
+  done: sayRestored,
+});
+
 export function takeSnapshot(vm) {
   const minute = new Date(now()).toISOString().slice(0, 16).replace('T', '-').replace(':', '');
   about(vm, 'snapshot create', 'Take a snapshot', 'vm', { values: { snapshot: `${vm.name}@${minute}` } });
@@ -89,13 +103,9 @@ export function moreFor(vm) {
     { title: 'Attach a disk', note: 'disk attach', run: () => attach(vm) },
     { title: 'Take a snapshot', note: 'snapshot create', run: () => takeSnapshot(vm) },
     { title: 'Back up by its policy', note: 'backup run', run: () => backUp(vm) },
-    form('List its backups', 'backup list'),
-    { title: 'Test its backup', note: 'backup test', run: () => about(vm, 'backup test', 'Test its backup', 'vm') },
-    {
-      title: 'Restore a backup beside it',
-      note: 'backup restore',
-      run: () => about(vm, 'backup restore', 'Restore a backup', 'vm', { values: { as: `${vm.name}-old` } }),
-    },
+    { title: 'List its backups', note: 'backup list', run: () => listBackups(vm) },
+    { title: 'Test its backup', note: 'backup test', run: () => testBackup(vm) },
+    { title: 'Restore a backup beside it', note: 'backup restore', run: () => restoreBeside(vm) },
     { title: 'Download a backup', note: 'backup create', run: () => downloadBackup(vm) },
   ];
   return [
