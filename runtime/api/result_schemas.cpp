@@ -27,7 +27,6 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"Vm", "vm",
      "vm show|vm create|vm set|vm move|wait vm|disk attach|snapshot restore|vm undelete|"
      "backup restore"},
-    {"BackupTest", "job", "backup test"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
     {"Output", "guest_output", "vm exec"},
@@ -38,6 +37,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
     {"SnapshotList", "images", "snapshot list"},
     {"BackupList", "store_report", "backup list|backup delete"},
     {"BackupRuns", "vm", "backup run"},
+    {"BackupTest", "job", "backup test"},
     {"Policy", "policies", "policy show|policy create|policy set|policy run"},
     {"PolicyList", "policies", "policy list"},
     {"TrashList", "trash", "trash list"},
@@ -109,12 +109,13 @@ void fill(Message& m, int depth) {
   for (int i = 0; i < type->field_count(); ++i) fill_field(m, type->field(i), depth);
 }
 
-/// Lists get one item each, in which nothing is set.
-void add_empty_items(Message& m) {
+/// Lists get one item each, in which nothing is set but its own lists. So a thing has the same
+/// sample by itself and as an item.
+void add_empty_items(Message& m, int depth) {
   const auto* type = m.GetDescriptor();
-  for (int i = 0; i < type->field_count(); ++i)
+  for (int i = 0; depth < sample_depth_max && i < type->field_count(); ++i)
     if (const auto* f = type->field(i); f->is_repeated() && f->message_type() != nullptr)
-      m.GetReflection()->AddMessage(&m, f);
+      add_empty_items(*m.GetReflection()->AddMessage(&m, f), depth + 1);
 }
 
 json sample_of(const kind_of_result& kind, const repl::invocation& shown_by, bool is_full) {
@@ -122,7 +123,7 @@ json sample_of(const kind_of_result& kind, const repl::invocation& shown_by, boo
   const auto* field = pb::Answer::descriptor()->FindFieldByName(std::string(kind.field));
   CHECK(field != nullptr);
   auto& result = *pb::Answer::GetReflection()->MutableMessage(answer.get(), field);
-  is_full ? fill(result, 0) : add_empty_items(result);
+  is_full ? fill(result, 0) : add_empty_items(result, 0);
   return json::parse(repl::render_json({.answer = answer}, &shown_by)).at("result");
 }
 

@@ -148,6 +148,8 @@ TEST(openapi, describes_every_route_and_refers_only_to_what_it_has) {
   EXPECT_EQ(flat.at("/components/schemas/Vm/properties/next_start/nullable"), true);
   EXPECT_EQ(flat.at("/components/schemas/VmList/properties/vms/items/$ref"),
             "#/components/schemas/Vm");
+  EXPECT_EQ(flat.at("/components/schemas/Vm/properties/policies/items/properties/test/nullable"),
+            true);
 }
 
 }  // namespace
