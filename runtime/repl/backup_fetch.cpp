@@ -121,7 +121,8 @@ std::string test_text(const pb::Job& job) {
   const auto& fetched = job.fetched();
   return fetched.vm() + ": the backup of " + format_utc(fetched.taken_ms()) +
          " has passed its test after " + std::to_string(fetched.test().seconds()) +
-         " s: " + fetched.test().reason() + "\n";
+         " s: " + fetched.test().reason() + (fetched.note().empty() ? "" : "; " + fetched.note()) +
+         "\n";
 }
 
 json test_json(const pb::Job& job) {
@@ -129,7 +130,8 @@ json test_json(const pb::Job& job) {
   return {{"vm", fetched.vm()},
           {"taken_ms", fetched.taken_ms()},
           {"seconds", fetched.test().seconds()},
-          {"reason", fetched.test().reason()}};
+          {"reason", fetched.test().reason()},
+          {"note", fetched.note()}};
 }
 
 }  // namespace
