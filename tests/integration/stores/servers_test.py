@@ -39,6 +39,7 @@ class Servers(BackedUp):
         cluster.ok(*self.policy(to=url, secrets=secrets))
         run = self.back_up(cluster)
         self.assertEqual(restic.by_hand(folder / run["path"], "dump", "--no-lock", "latest", "disk.qcow2")[:3], b"QFI")
+        self.assertEqual(cluster.ok("backup", "restore", "--vm", "web", "--as", "back", "--stopped")["name"], "back")
         server.kill()
         server.wait()
         self.assertIn(f"the target {url} cannot be reached", self.refusal(cluster))
