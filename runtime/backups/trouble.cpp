@@ -8,6 +8,7 @@ namespace blixard::backups {
 namespace {
 
 constexpr std::size_t quoted_max_bytes = 200;
+constexpr std::string_view failed_on = "restic failed on ";
 
 struct sign {
   std::string_view words;
@@ -112,7 +113,7 @@ error error_of(trouble cause, const backup_target& target, const std::string& st
     case trouble::other:
       break;
   }
-  return make_error(errc::invalid_state, "restic failed on " + store + ": " + said);
+  return make_error(errc::invalid_state, std::string{failed_on} + store + ": " + said);
 }
 
 }  // namespace
@@ -129,6 +130,19 @@ diagnosis diagnose(std::string_view said) {
 failure failure_of(const diagnosis& found, const backup_target& target, const std::string& path) {
   return {error_of(found.cause, target, target.url + "/" + path, fit_to_show(found.line, target)),
           found.cause};
+}
+
+bool blames_backup(const failure& f) {
+  // Only in reading do these mean a loss: they are no signs.
+  constexpr auto losses = std::to_array<std::string_view>(
+      {"not found in snapshot", "no such file or directory", "does not exist", "packs failed",
+       "gives more than was expected"});
+  const auto is_said = [&](std::string_view words) {
+    return f.message.find(words) != std::string::npos;
+  };
+  return f.cause == trouble::damaged ||
+         (f.cause == trouble::other && f.message.starts_with(failed_on) &&
+          std::ranges::any_of(losses, is_said));
 }
 
 }  // namespace blixard::backups

@@ -49,4 +49,8 @@ struct diagnosis {
 [[nodiscard]] failure failure_of(const diagnosis& found, const backup_target& target,
                                  const std::string& path);
 
+/// Of a failure to read a backup: the target has answered, and has not given what it should have.
+/// What is not known to be that, such as a restic that was killed, says nothing about the backup.
+[[nodiscard]] bool blames_backup(const failure& f);
+
 }  // namespace blixard::backups

@@ -41,14 +41,19 @@ std::optional<pb::BackupTest> boot_watch::verdict(const pb::Vm& vm, std::uint64_
 
   reason why = vm.why();
   why.clear_then();
-  if (why.code() == reason::FINISHED || vm.phase() == pb::PHASE_FAILED)
-    return it_is(test::FAILED, words::because(make_reason(reason::ENDED_IN_TEST), why));
+  const bool is_of_host = why.code() == reason::NOT_UP || why.code() == reason::LEASE_ENDED ||
+                          why.code() == reason::NODE_SILENT || why.code() == reason::STANDS_STILL;
+  if (why.code() == reason::FINISHED || vm.phase() == pb::PHASE_FAILED) {
+    const bool has_run = runs_since_ms_ || vm.booted() || why.code() == reason::FINISHED;
+    return it_is(has_run && !is_of_host ? test::FAILED : test::NOT_TRIED,
+                 words::because(make_reason(reason::ENDED_IN_TEST), why));
+  }
   if (vm.desired() != pb::DESIRED_RUNNING)
     return it_is(test::NOT_TRIED, words::said("somebody has stopped the VM of the test"));
   const bool is_late =
       runs_since_ms_ ? ran_ms >= seconds_ * std::uint64_t{1000} : now_ms >= starts_within_ms;
-  const bool has_had_its_time = runs_since_ms_ && vm.pid() != 0 && vm.phase() != pb::PHASE_PAUSED &&
-                                why.code() != reason::NODE_SILENT;
+  const bool has_had_its_time =
+      runs_since_ms_ && vm.pid() != 0 && vm.phase() != pb::PHASE_PAUSED && !is_of_host;
   if (is_late && has_had_its_time)
     return it_is(test::FAILED, make_reason(reason::NO_SIGN_OF_LIFE, {seconds_}, {expected_[0]}));
   if (is_late || vm.phase() == pb::PHASE_PENDING)

@@ -52,13 +52,6 @@ std::uint64_t largest_file_of(std::uint64_t disk_bytes) {
   return disk_bytes + disk_bytes / 64 + 16 * limits::MiB;
 }
 
-/// Of what restic has said: the target has answered, and has not given what it should have.
-bool is_about_backup(const backups::failure& f) {
-  return f.cause == backups::trouble::damaged ||
-         (f.cause == backups::trouble::other &&
-          (f.code == errc::invalid_state || f.code == errc::too_large));
-}
-
 }  // namespace
 
 class jobs::fetching {
@@ -121,7 +114,7 @@ class jobs::fetching {
                    "`backup list " + wanted_.vm() + "` has the others: --taken TIME takes one"));
   }
   [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
-    return is_about_backup(f) ? bad(f.message) : tl::unexpected(error{f});
+    return backups::blames_backup(f) ? bad(f.message) : tl::unexpected(error{f});
   }
   void add_note(const std::string& note) {
     if (!note.empty()) out_.set_note(out_.note() + (out_.note().empty() ? "" : "; ") + note);

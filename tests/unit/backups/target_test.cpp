@@ -104,6 +104,20 @@ TEST(trouble, that_is_not_known_is_quoted_without_secrets_and_escapes) {
   EXPECT_LT(failure_of(diagnose(std::string(9000, 'x')), target, "s").message.size(), 300U);
 }
 
+TEST(trouble, blames_a_backup_only_for_what_is_damaged_or_missing) {
+  const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
+  const auto blames = [&](std::string_view said) {
+    return blames_backup(failure_of(diagnose(said), target, "s"));
+  };
+  EXPECT_TRUE(blames("Fatal: ciphertext verification failed"));
+  EXPECT_TRUE(blames("cannot dump file: path \"/disk.qcow2\" not found in snapshot"));
+  EXPECT_TRUE(blames("cannot dump file: open /b/s/data/e4/e4e6: no such file or directory"));
+  EXPECT_FALSE(blames("it was killed, by another process or for lack of memory"));
+  EXPECT_FALSE(blames("Fatal: List: 503 Service Unavailable"));
+  EXPECT_FALSE(blames("Fatal: stat /b/s/config: no such file or directory"));
+  EXPECT_FALSE(blames("dial tcp 127.0.0.1:9: connect: connection refused"));
+}
+
 TEST(find_backup, takes_the_newest_good_one_of_a_time) {
   std::vector<pb::StoredBackup> all(3);
   for (std::size_t i = 0; i < all.size(); ++i) {

@@ -75,6 +75,16 @@ TEST(boot_watch, blames_the_backup_only_for_what_its_guest_does) {
   EXPECT_EQ(of("phase: PHASE_PENDING why { code: NODE_DOWN n: 2 }"), untried);
   EXPECT_EQ(of("phase: PHASE_PAUSED pid: 7", 10'000), untried);
   EXPECT_EQ(of(std::string{runs} + " why { code: NODE_SILENT n: 2 }", 10'000), untried);
+  EXPECT_EQ(of("phase: PHASE_FAILED why { code: LEASE_ENDED }"), untried);
+}
+
+TEST(boot_watch, does_not_blame_the_backup_for_a_guest_that_its_host_could_not_start) {
+  boot_watch guest{expecting("up")};
+  const std::string ended = "phase: PHASE_FAILED why { code: SAID said: 'no firmware' }";
+  EXPECT_EQ(verdict_at(guest, 0, ended),
+            "its backup could not be tested: the VM did not come up: no firmware");
+  EXPECT_EQ(verdict_at(guest, 0, ended + " booted: true"),
+            "its backup has failed its test: the VM did not come up: no firmware");
 }
 
 TEST(boot_watch, does_not_wait_for_ever_for_a_vm_that_never_starts) {
