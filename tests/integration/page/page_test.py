@@ -274,14 +274,15 @@ class Stories(unittest.TestCase):
         b.click("Copy a file out of it")
         b.fill("From", "first:/etc/hostname" + ENTER)
         b.sees("agent", "dialog [role=alert]")
-        for item, button in (("List its backups", None), ("Test its backup", "Test"),
-                             ("Restore a backup beside it", "Restore")):
+        for item, button, said in (("List its backups", None, "There are none"),
+                                   ("Test its backup", "Test", "knows no target"),
+                                   ("Restore a backup beside it", "Restore", "knows no target")):
             self.open("vm/default/first")
             b.click("More")
             b.click(item)
             if button:
                 b.click(button, "dialog button")
-            b.sees("target", "dialog [role=alert]")
+            b.sees(said, "dialog .outcome")
         self.open("vm/default/first")
         b.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(self.folder))
         b.click("More")

@@ -22,6 +22,9 @@ export function resultView(result) {
     return [output(result.stdout + result.stderr), h('small', `Exit code ${result.exit_code}`)];
   }
   if (result.lines) return output(result.lines.join('\n'));
+  if (result.backups) {
+    return [table(result.backups.length ? result.backups : result.stores), result.notes.map(note => h('small', note))];
+  }
   const items = 'next' in result && Object.values(result).find(Array.isArray);
   return items ? table(items, result.truncated) : output(JSON.stringify(result, null, 2));
 }
