@@ -71,7 +71,7 @@ TEST(cluster_plan, shows_a_row_for_each_vm) {
   EXPECT_EQ(result["ok"], false);
   EXPECT_EQ(result["counts"]["no_room"], 3);
   EXPECT_EQ(result["vms"][0], nlohmann::json::parse(R"({"name":"web","tenant":"shop",
-      "priority":100,"fate":"no_room","from":2,"to":0,"note":"add a node"})"));
+      "priority":100,"fate":"no_room","from":2,"to":0,"live":false,"note":"add a node"})"));
 }
 
 TEST(cluster_status, says_whether_one_host_may_fail) {
