@@ -118,6 +118,19 @@ class Service(unittest.TestCase):
         asked = ["setpriv", "--reuid=blixard", "--regid=blixard", "--clear-groups", "systemctl", "is-system-running"]
         self.assertRegex(self.run_there(*asked, check=False), "^(running|degraded)$")
 
+    def test_3_the_service_takes_backups_within_its_restrictions(self):
+        self.run_there("install", "-d", "-o", "blixard", "/srv/backups")
+        (self.root / "root/secrets").write_text("RESTIC_PASSWORD=of a test\n")
+        self.run_there("blixard", "vm", "create", "db", "--disk", "16M")
+        self.run_there("blixard", "wait", "vm", "db", "--timeout", DEADLINE_SECONDS)
+        at = time.strftime("%H:%M", time.gmtime(time.time() + 12 * 3600))
+        self.run_there("blixard", "policy", "create", "nightly", "--vm", "db", "--at", at, "--zone", "Europe/London",
+                       "--to", "/srv/backups", "--secrets", "/root/secrets")
+        said = self.run_there("blixard", "backup", "run", "db", check=False)
+        self.run_there("blixard", "vm", "delete", "db", "--force", "--now")
+        self.run_there("blixard", "wait", "vm", "db", "--for", "deleted", "--timeout", DEADLINE_SECONDS)
+        self.assertRegex(said, "is good: .* in /srv/backups/default/db")
+
     def later(self):
         """The package of a later commit."""
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="blixard-later.")))
