@@ -44,6 +44,10 @@ bool has_failed(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
 }
 
+bool had_failed_before(const pb::Node& node, const pb::Vm& vm) {
+  return std::binary_search(node.drained_down().begin(), node.drained_down().end(), vm.id());
+}
+
 /// Nobody waits for these to run well: they did not before.
 void note_failed(const fleet& all, pb::Node& node) {
   node.clear_drained_down();
@@ -115,10 +119,22 @@ void follow_drain(const at_work& w, const node_usage& n) {
   w.vms_and_nodes.put_node(std::move(node));
 }
 
+/// The node has given the VM up since its return began, and no other one has it yet.
+bool has_given_up(const pb::Node& node, const pb::Vm& vm) {
+  return vm.node() == 0 && !vm.gave_up().empty() && *vm.gave_up().rbegin() == node.id() &&
+         !vm.events().empty() && vm.events().rbegin()->index() > node.drain().index();
+}
+
+reason about_vm(const pb::Vm& vm, const reason& why) {
+  return because(make_reason(reason::WAITS_FOR_VM, {}, {vm.spec().tenant(), vm.spec().name()}),
+                 why);
+}
+
 /// What has become of the VMs that are to return.
 struct returners {
   std::vector<std::uint64_t> left;  // that are not back and running
   reason first_stuck;
+  reason given_up;       // about one that ran well before, and does not run on the node
   bool goes_on = false;  // one of them still can
 };
 
@@ -130,30 +146,37 @@ returners look_at_returners(const fleet& all, const pb::Node& node) {
     if (!vm || vm->desired() == pb::DESIRED_DELETED) continue;
     const bool is_elsewhere = vm->node() != node.id() && vm->node() != 0;
     if (!is_elsewhere && !is_awaited(node, *vm)) continue;
+    if (has_given_up(node, *vm)) {
+      if (had_failed_before(node, *vm)) continue;
+      out.given_up = about_vm(*vm, make_reason(reason::HAS_LEFT, {node.id(), 1U}));
+    }
     out.left.push_back(id);
     if (out.goes_on) continue;
     const auto why = is_elsewhere && vm->move_to() == 0
                          ? why_not_back(all.inventory(), *vm, node_id{node.id()})
                          : reason{};
     out.goes_on = why.code() == reason::NOTHING;
-    if (out.first_stuck.code() == reason::NOTHING)
-      out.first_stuck = because(
-          make_reason(reason::WAITS_FOR_VM, {}, {vm->spec().tenant(), vm->spec().name()}), why);
+    if (out.first_stuck.code() == reason::NOTHING) out.first_stuck = about_vm(*vm, why);
   }
   return out;
 }
 
 /// A return that cannot go on ends: nobody expects a VM to move weeks later, when there is room.
+/// So does one whose node gives a VM up: it would fetch that VM again each time it runs elsewhere.
 void follow_return(const at_work& w, const pb::Node& before) {
   const auto seen = look_at_returners(w.vms_and_nodes, before);
   const bool is_wanted = !before.cordoned() && !before.removed();
-  if (is_wanted && seen.goes_on && std::ssize(seen.left) == before.drained_size()) return;
+  const bool is_harmful = seen.given_up.code() != reason::NOTHING;
+  if (is_wanted && !is_harmful && seen.goes_on && std::ssize(seen.left) == before.drained_size())
+    return;
   pb::Node node = before;
   node.mutable_drained()->Assign(seen.left.begin(), seen.left.end());
   if (seen.left.empty())
     end_drain(w, node, reason::TASK_DONE);
   else if (!is_wanted)
     end_drain(w, node, reason::TASK_CANCELLED);
+  else if (is_harmful)
+    end_drain(w, node, reason::TASK_FAILED, seen.given_up);
   else if (!seen.goes_on)
     end_drain(w, node, reason::TASK_FAILED, seen.first_stuck);
   w.vms_and_nodes.put_node(std::move(node));
@@ -211,9 +234,7 @@ bool is_awaited(const pb::Node& node, const pb::Vm& vm) {
   if (!is_to_be_up(vm)) return false;
   if (vm.has_arrival()) return true;
   if (runs_well(vm) || vm.phase() == pb::PHASE_PAUSED) return false;
-  const auto& failed_before = node.drained_down();
-  return !has_failed(vm) ||
-         !std::binary_search(failed_before.begin(), failed_before.end(), vm.id());
+  return !has_failed(vm) || !had_failed_before(node, vm);
 }
 
 reason not_up_yet(const pb::Vm& vm) {

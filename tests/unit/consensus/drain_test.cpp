@@ -170,6 +170,24 @@ TEST_F(a_drained_node, names_what_cannot_come_back_and_does_not_fetch_it_later) 
   EXPECT_THAT(tick(), ElementsAre("wide"));
 }
 
+TEST_F(a_drained_node, fetches_no_more_vms_once_it_has_given_one_up) {
+  runs("web", 1, "cpu: 'host' priority: 900");
+  runs("db", 1);
+  drain();
+  all_move();
+  const auto id = bring_back();
+  ASSERT_THAT(tick(), ElementsAre("web", "db"));
+  leaves("web");
+  auto last = f.one_of("web", pb::PHASE_FAILED);
+  last.set_gave_up(true);
+  f.report(1, last);
+  EXPECT_EQ(end_of(id), "bring VMs back to node 1 has failed: web has failed on node 1");
+  EXPECT_EQ(f.vm("db").move_to(), 0U);
+  EXPECT_THAT(tick(), IsEmpty());
+  bring_back();
+  EXPECT_TRUE(f.node(1).returning()) << "who asks again has mended the node";
+}
+
 TEST_F(a_drained_node, leaves_vms_where_they_are_when_their_return_is_cancelled) {
   runs("web", 1);
   drain();
