@@ -422,6 +422,10 @@ void node_commands::learn_address(const pb::ConfChange& change) {
   if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name) return;
   if (other_name) now.set_name(who.name());
   if (other_disk) replace_disk(old.get(), who.disk(), now);
+  if (level() >= drains_level && now.removed()) {  // it was drained for that
+    now.set_cordoned(false);
+    now.set_draining(false);
+  }
   now.set_removed(false);
   if (now.state() == pb::NODE_DRAINING) now.set_state(state_while_there(now));
   now.set_id(id.value());

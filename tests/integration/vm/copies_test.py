@@ -127,7 +127,8 @@ class Copies(Case):
                 and len(self.good(cluster, "db")) == 2,
                 BOOT_SECONDS,
             )
-        self.writes(cluster, "db", self.finds(cluster, "db", 1))
+        self.assertEqual(cluster.ok("vm", "show", "db")["last_move"]["outcome"], "arrived")
+        self.writes(cluster, "db", self.done(cluster, "db"))
         self.assertEqual(writing_guest.last(self.console(cluster, "db"), "failed"), 0)
 
     def test_a_disk_outlives_its_vm(self):
