@@ -14,6 +14,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from clock import later  # noqa: E402
 from harness import (  # noqa: E402
     BIN, PATIENCE, Case, Cluster, Exited, Node, environment, eventually, free_port, main, run)
 
@@ -134,9 +135,9 @@ class Hosts(Case):
 
         # The first address of this word is dead, and was the leader's.
         a.root("cluster", "transfer", "1")
-        later = a.invite()
+        another = a.invite()
         a.kill()
-        self.assertIn("node 4 of cluster", self.host().does("join", later))
+        self.assertIn("node 4 of cluster", self.host().does("join", another))
         a.start()
 
         c.terminate()
@@ -188,9 +189,9 @@ class Hosts(Case):
 
         # Two hours later, on both hosts.
         a.terminate()
-        a.env = later = {**FAKED, "FAKETIME": "+2h", "LD_PRELOAD": preloaded()}
+        a.env = later(2, self.folder)
         a.start()
-        code, _, err = run("join", short, *self.host().setup_flags(), env=later)
+        code, _, err = run("join", short, *self.host().setup_flags(), env=a.env)
         self.assertRegex(err, r"this invitation expired at 20\d\d-")
         self.assertEqual(code, 4)
 
@@ -345,11 +346,6 @@ class Hosts(Case):
 
 # The sanitizers' library would have to come first.
 FAKED = {"FAKETIME_DONT_FAKE_MONOTONIC": "1", "ASAN_OPTIONS": "verify_asan_link_order=0"}
-
-
-def preloaded():
-    return subprocess.run(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True, capture_output=True,
-                          check=True).stdout.strip()
 
 
 def eventually_invited(host, number):

@@ -1,32 +1,12 @@
 #!/usr/bin/env python3
 """Policies in running nodes: the leader's real clock, the question at a terminal, where secrets must not be."""
-import subprocess
 import time
 
 import pexpect
 from backed_up import BackedUp
+from clock import later
 from harness import BIN, PATIENCE, environment, eventually, fetch, main, run
 from restic import PASSPHRASE
-
-# libfaketime would move the node's monotonic timers, too.
-LATER = """
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-extern "C" int clock_gettime(clockid_t clock, timespec* now) noexcept {
-  const int failed = syscall(SYS_clock_gettime, clock, now);
-  if (clock == CLOCK_REALTIME) now->tv_sec += HOURS * 3600;
-  return failed;
-}
-"""
-
-
-def later(hours, folder):
-    """The environment of a node whose calendar is so far ahead."""
-    library = str(folder / "later.so")
-    subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=LATER, text=True,
-                   check=True)
-    return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
 
 
 class Policies(BackedUp):
