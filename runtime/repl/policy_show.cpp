@@ -1,6 +1,7 @@
 // Policies, and what they have done for a VM, as people and programs see them. See policy.hpp.
 #include <algorithm>
 #include <array>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -161,9 +162,21 @@ std::string test_text(const pb::Cover& c) {
   return out;
 }
 
+/// A misspelt name or label is no error, since the VM may come later.
+std::string missing_text(const P& p) {
+  if (!keeps_some(p.action()) || p.has_sweep()) return {};
+  const auto& n = p.counts();
+  const auto taken = n.never() + n.good() + n.failing() + n.late();
+  const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
+  if (taken == 0) return p.name() + " takes no VM: check its labels, names and tenant\n";
+  if (taken >= named) return {};
+  return p.name() + " takes only " + std::to_string(taken) + " of the " + std::to_string(named) +
+         " VMs that it names\n";
+}
+
 /// A line for each thing that somebody has to see to.
 std::string warnings_of(const P& p) {
-  std::string out;
+  std::string out = missing_text(p);
   if (p.lacks_secrets())
     out += p.name() + " waits for its secrets: `policy set " + p.name() + " --secrets FILE`\n";
   if (p.zone_unknown())

@@ -41,6 +41,8 @@ tl::expected<std::string, error> typed_secrets(const backup_target& place, bool 
 tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
                                             const backup_target& place) {
   if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
+  if (name.starts_with("RESTIC_PASSWORD="))  // the next error would repeat it
+    return build::refuse("it takes a file, not the passphrase itself", "--secrets - asks for it");
   const bool is_input = name == "-";
   if (is_input && ::isatty(STDIN_FILENO) != 0) return typed_secrets(place, i.has("--to"));
   const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());

@@ -5,6 +5,7 @@
 #include "messages/cluster.pb.h"
 #include "runtime/repl/build.hpp"
 #include "runtime/repl/format.hpp"
+#include "runtime/repl/store_errand.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -91,6 +92,22 @@ TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
             "nightly  backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
             "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
             "target is full\\x1b[2J\n`policy show nightly` has the others\n");
+}
+
+TEST(policy, the_list_says_where_a_name_or_a_label_may_be_misspelt) {
+  EXPECT_THAT(shown("policy list", R"(policies {
+    items { name: "a" labels { key: "evn" value: "prod" } }
+    items { name: "b" vms: ["db", "wbe"] counts { good: 1 } }
+    items { name: "c" vms: ["db", "db"] counts { never: 1 } }
+    items { name: "new" sweep {} } })"),
+              ::testing::EndsWith("\n\na takes no VM: check its labels, names and tenant\n"
+                                  "b takes only 1 of the 2 VMs that it names\n"));
+}
+
+TEST(policy, a_passphrase_in_place_of_its_file_is_not_repeated) {
+  const auto target = target_of(typed("policy set n --to /t --secrets RESTIC_PASSWORD=x"), "--to");
+  ASSERT_FALSE(target);
+  EXPECT_EQ(target.error().message, "--secrets: it takes a file, not the passphrase itself");
 }
 
 TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
