@@ -192,7 +192,7 @@ class run_now final : public procedure {
     for (const auto& cover : got.answer->vm().policies()) {
       if (!is_meant(cover, &inv_)) continue;
       has_any = true;
-      if (cover.ended_id() <= asked_)
+      if (cover.ended_id() <= asked_ || cover.asked() == asked_)  // again, if its node was lost
         return wait(subject + ": " +
                     (cover.has_running() ? "running"
                      : cover.has_waits() ? printable(cover.trouble())

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdlib>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -114,8 +115,10 @@ class run_ending : at_work {
     if (run_.kind() == pb::Run::TEST) {
       end_test(failure);
     } else {
+      // What was asked for begins again once: it may be the run that takes its node down.
+      const bool comes_again = !is_good && was_lost && row_.ended_id() < row_.asked();
       row_.set_ended_id(run_.id());
-      if (row_.asked() < run_.id() && (is_good || !was_lost)) {
+      if (row_.asked() < run_.id() && !comes_again) {
         row_.clear_asked();
         row_.clear_asked_by();
       }
@@ -360,15 +363,27 @@ void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
                const pb::BackupTest& test) {
   const auto tested = w.vms_and_nodes.vm(tenant, vm);
   if (!tested) return;
+  std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their targets
   std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
     const auto* known = cover_rows(w).find(cover_key(i.message->name(), tested->id()));
-    if (known == nullptr || i.message->action() != pb::Policy::BACKUP) return;
-    pb::Cover row = *known;
+    if (known != nullptr && i.message->action() == pb::Policy::BACKUP)
+      rows.emplace_back(i.message->url(), *known);
+  });
+  // A backup that boots says nothing of those on another target.
+  std::string_view its_url;
+  run_rows(w).items().for_each([&](const run_table::item& i) {
+    if (i.message->kind() == pb::Run::TEST && i.message->vm_id() == tested->id())
+      its_url = i.message->url();
+  });
+  for (const auto& [url, row] : rows)
+    if (row.good_id() != 0 && row.good_ms() == test.taken_ms() && its_url.empty()) its_url = url;
+  for (auto& [url, row] : rows) {
+    if (!its_url.empty() && url != its_url) continue;
     row.clear_untried();
     const bool has_verdict = test.verdict() != pb::BackupTest::NOT_TRIED;
     *(has_verdict ? row.mutable_test() : row.mutable_untried()) = test;
     cover_rows(w).put(std::move(row));
-  });
+  }
 }
 
 }  // namespace blixard::state

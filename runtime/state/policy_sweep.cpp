@@ -1,5 +1,6 @@
 // The dates of a policy, and which VMs it takes. See policies.hpp.
 #include <algorithm>
+#include <limits>
 #include <string>
 #include <utility>
 #include <vector>
@@ -113,8 +114,11 @@ class sweeper : at_work {
     row.clear_retry_ms();
   }
 
+  /// A test waits for its backup, so a VM that gets none would have the turn for ever.
   void offer_for_test(const pb::Cover& row) {
-    const auto tested_ms = std::max(row.test().time_ms(), row.untried().time_ms());
+    const auto tested_ms = row.late_ms() != 0
+                               ? std::numeric_limits<std::int64_t>::max()
+                               : std::max(row.test().time_ms(), row.untried().time_ms());
     if (sweep_.to_test() != 0 && sweep_.tested_ms() <= tested_ms) return;
     sweep_.set_to_test(row.vm_id());
     sweep_.set_tested_ms(tested_ms);

@@ -402,6 +402,21 @@ TEST_F(policies, a_run_that_is_asked_for_begins_behind_the_command_and_has_one_a
   EXPECT_EQ(cover("db").bytes(), 7U);
 }
 
+TEST_F(policies, a_run_that_is_asked_for_begins_again_once_when_its_node_is_lost) {
+  vm("db", 1);
+  nightly();
+  const auto asked = does("policy_run { vm: 'db' }").index();
+  lead();
+  come(1, 2);
+  lead();
+  EXPECT_GT(run_on(1).id(), cover("db").ended_id());
+  EXPECT_EQ(cover("db").asked(), asked) << "by this `backup run` knows that it has to wait";
+  come(1, 3);
+  lead();
+  EXPECT_EQ(run_on(1).id(), 0U);
+  EXPECT_EQ(cover("db").asked(), 0U);
+}
+
 TEST_F(policies, a_cancelled_run_holds_its_place_until_its_node_has_stopped) {
   vm("db", 1);
   nightly();
@@ -472,6 +487,44 @@ TEST_F(policies, each_night_the_vm_whose_test_is_the_oldest_is_tested_behind_its
   EXPECT_EQ(cover("a").standing(), pb::Cover::GOOD);
   at(2 * day + 2 * hour);
   EXPECT_THAT(work(), ElementsAre("a", "b", "test b"));
+}
+
+TEST_F(policies, a_vm_that_gets_no_backup_keeps_no_other_from_its_test) {
+  vm("a", 2);
+  vm("b", 1);
+  nightly("tests: true");
+  for (const int night : {1, 2}) {  // the run of the first one hangs
+    at(night * day + 2 * hour);
+    end(run_on(1));
+  }
+  EXPECT_EQ(run_on(1).kind(), pb::Run::TEST);
+  EXPECT_EQ(run_on(1).vm(), "b");
+}
+
+TEST_F(policies, a_test_that_passes_on_one_target_hides_no_failure_on_another) {
+  vm("db", 1);
+  nightly("tests: true");
+  create("offsite", "minute: 180 keep { last: 1 } url: '/u' tests: true", "s");
+  const auto test_says = [&](const std::string& what) {
+    const auto task = does(
+        "task_begin { task { node: 1 incarnation: 1 tenant: 'default' vm: 'db' "
+        "kind: BACKUP_TEST } }");
+    does("backup_tested { task: " + std::to_string(task.index()) + " test { " + what + " } }");
+  };
+  for (const std::string verdict : {"FAILED", "PASSED"}) {
+    at(day + (verdict == "FAILED" ? 2 : 3) * hour);
+    end(run_on(1));
+    test_says("verdict: " + verdict);
+    EXPECT_THAT(work(), ElementsAre("test db"));
+  }
+  const auto failed = [&](int policy) { return listed().items(policy).counts().failed_tests(); };
+  EXPECT_EQ(failed(0), 1U);
+  EXPECT_EQ(failed(1), 0U);
+  // A person's test counts for the target whose backup it has taken.
+  test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 3 * hour));
+  EXPECT_EQ(failed(0), 1U);
+  test_says("verdict: PASSED taken_ms: " + std::to_string(new_year + day + 2 * hour));
+  EXPECT_EQ(failed(0), 0U);
 }
 
 TEST_F(policies, a_store_is_pruned_each_seventh_night_and_read_whole_in_thirty) {
