@@ -26,6 +26,6 @@ extern "C" time_t time(time_t* out) noexcept {
 def later(hours, folder):
     """The environment of a program whose calendar is so far ahead. Its library goes into `folder`."""
     library = str(folder / f"later-{hours}.so")
-    subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=SOURCE, text=True,
-                   check=True)
+    subprocess.run(["g++", "-shared", "-fPIC", f"-DHOURS={hours}", "-o", library, "-xc++", "-"], input=SOURCE,
+                   text=True, check=True)
     return {"LD_PRELOAD": library, "ASAN_OPTIONS": "verify_asan_link_order=0"}
