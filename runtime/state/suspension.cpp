@@ -126,6 +126,9 @@ void resume_vm(const at_work& w, pb::Vm vm, pb::Answer& answer) {
 
 /// As a VM that was to be `desired`, so that the action that follows is news to it.
 vm_ptr without_memory(const at_work& w, pb::Vm vm, pb::Desired desired) {
+  // Its node resumes by itself what its host has suspended, and may have done so.
+  if (is_suspended(vm) && !is_to_be_suspended(vm) && w.vms_and_nodes.is_there(node_id{vm.node()}))
+    vm.set_phase(pb::PHASE_STOPPING);
   vm.clear_suspension();
   vm.set_desired(desired);
   if (!planted(bug::discard_keeps_memory)) vm.set_restarts(vm.restarts() + 1);

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "runtime/state/suspension.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {
@@ -175,6 +176,22 @@ TEST_F(vm_outgrows_its_node, and_goes_elsewhere_when_it_is_restarted) {
   becomes(pb::PHASE_RUNNING);
   ASSERT_EQ(code_of(f.act("db", pb::VM_RESTART)), errc::ok);
   EXPECT_EQ(vm().move_to(), 2u);
+  becomes(pb::PHASE_STOPPED);
+  EXPECT_EQ(vm().node(), 2u);
+}
+
+TEST_F(vm_outgrows_its_node, and_boots_elsewhere_only_when_its_node_cannot_have_resumed_it) {
+  const bool can_suspend = testing::tested_level() >= suspension_level;
+  auto saved = f.one_of("db", pb::PHASE_STOPPED);
+  saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
+  if (can_suspend) f.report(1, saved);
+  ASSERT_EQ(vm().has_suspension(), can_suspend);
+  pb::Command boot;
+  boot.mutable_vm_action()->set_name("db");
+  boot.mutable_vm_action()->set_action(can_suspend ? pb::VM_START : pb::VM_RESTART);
+  boot.mutable_vm_action()->set_discard_memory(can_suspend);
+  ASSERT_EQ(code_of(f.run(boot)), errc::ok);
+  EXPECT_EQ(vm().node(), 1u);
   becomes(pb::PHASE_STOPPED);
   EXPECT_EQ(vm().node(), 2u);
 }
