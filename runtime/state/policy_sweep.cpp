@@ -135,7 +135,9 @@ class sweeper : at_work {
     auto& action = *command.mutable_vm_action();
     action.set_tenant(vm.spec().tenant());
     action.set_name(vm.spec().name());
-    action.set_action(starts ? pb::VM_START : pb::VM_STOP);
+    // A guest that is about to be resumed cannot shut down: it stays suspended.
+    const auto stop = vm.has_suspension() ? pb::VM_SUSPEND : pb::VM_STOP;
+    action.set_action(starts ? pb::VM_START : stop);
     applied_result result;
     rule_of_command(pb::Command::kVmActionFieldNumber)->run(*this, command, result);
     ++switched_;

@@ -607,6 +607,20 @@ TEST_F(policies, machines_work_by_day_and_of_missed_times_the_latest_holds) {
   EXPECT_THAT(events("policy.done"), Contains("policy evening: has told 1 VM to stop"));
 }
 
+TEST_F(policies, a_machine_that_its_host_has_suspended_stays_so_over_night) {
+  vm("desk", 1);
+  create("morning", "action: START minute: 480");
+  create("evening", "action: STOP minute: 1080");
+  auto saved = f.one_of("desk", pb::PHASE_STOPPED);
+  saved.mutable_memory()->set_step(pb::MemoryReport::SAVED);
+  f.report(1, saved);
+  at(18 * hour);
+  EXPECT_EQ(f.vm("desk").desired(), pb::DESIRED_STOPPED);
+  at(day + 9 * hour);
+  EXPECT_EQ(f.vm("desk").desired(), pb::DESIRED_RUNNING);
+  EXPECT_EQ(f.vm("desk").suspension().step(), pb::Suspension::LOADING);
+}
+
 TEST_F(policies, an_entry_changes_a_bounded_number_of_vms_and_all_are_reached) {
   constexpr std::size_t count = state::vms_of_a_sweep_max + 44;
   for (std::size_t i = 0; i < count; ++i) vm("v" + std::to_string(i), i + 1 < count ? 1 : 2);
