@@ -253,7 +253,8 @@ class drain final : public procedure {
                      task_id() != 0 ? what_goes_on()
                                     : "the drain continues: `node show " + inv_.args[0] + "`")));
     vms_.emplace(std::vector<std::string>{"vm", "list"});
-    here_ = stay_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ = some_names{};
+    here_ = stay_ = suspended_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ =
+        some_names{};
     room_ = elsewhere{};
     lost_.reset();
     return vms_->ask(now, until_.left_ms(now));
@@ -348,7 +349,7 @@ class drain final : public procedure {
     }
     const bool leaves =
         vm.desired() == pb::DESIRED_DELETED || (!others_.empty() && what_binds(vm).empty());
-    (leaves ? here_ : stay_).add(name);
+    (leaves ? here_ : vm.has_suspension() ? suspended_ : stay_).add(name);
     if (leaves && left_.size() < items_max)
       left_.try_emplace(name, vm, !is_failing(vm)).first->second.still_here(vm);
     if (leaves && vm.desired() != pb::DESIRED_DELETED) room_.add_vm(vm.spec());
@@ -399,6 +400,9 @@ class drain final : public procedure {
             (others_.empty()
                  ? ": no other node is available"
                  : ": pinned to it, or a disk has its only copy there and cannot be copied now");
+    if (!suspended_.empty())
+      out += (out.empty() ? "" : "; ") + suspended_.text() + from +
+             " while suspended: `vm resume NAME` first";
     if (!stay_copies_.empty())
       out += (out.empty() ? "copies of disks of " : "; copies of disks of ") + stay_copies_.text() +
              from + ": the VM is stopped, or no other node can have one";
@@ -478,7 +482,8 @@ class drain final : public procedure {
   loose_disks loose_;
   some_names here_;  // those that are to leave
   some_names stay_;
-  some_names copies_;  // of disks of VMs that run elsewhere
+  some_names suspended_;  // they stay, too
+  some_names copies_;     // of disks of VMs that run elsewhere
   some_names stay_copies_;
   std::optional<std::uint64_t> settle_ms_;  // as it was given
   bool was_draining_ = false;

@@ -10,6 +10,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/drains.hpp"
@@ -26,6 +27,7 @@ struct node_contents {
   pages vms{std::vector<std::string>{"vm", "list"}};
   loose_disks loose;
   some_names running;
+  some_names suspended;
   some_names disks;
   some_names deleted;  // in the trash, with their only good copy there
 
@@ -37,6 +39,7 @@ struct node_contents {
       if (!names.empty()) out += (out.empty() ? " " : ", and ") + what + names.text() + end;
     };
     add("still runs ", running, "");
+    add("has the saved memory of ", suspended, ", which is lost with it");
     add("has disks of ", disks, "");
     add("has the only copy of the deleted ", deleted,
         ", which `vm undelete NAME` then cannot bring back");
@@ -187,6 +190,7 @@ class removal final : public procedure {
   }
 
   void look_at(const pb::Vm& vm) {
+    if (vm.node() == node_ && is_suspended(vm)) there_->suspended.add(shown_name(vm.spec()));
     if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED)
       there_->running.add(shown_name(vm.spec()));
     if (copy_on(vm, node_id{node_}) != nullptr) there_->disks.add(shown_name(vm.spec()));

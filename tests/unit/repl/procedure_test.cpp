@@ -3,62 +3,19 @@
 
 #include <gmock/gmock.h>
 
-#include <deque>
 #include <functional>
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
 #include "messages/cluster.pb.h"
+#include "tests/unit/repl/procedure_fixture.hpp"
 
 namespace blixard::repl {
 namespace {
 
-using kind = task::step::kind;
 using nlohmann::json;
 using ::testing::ContainsRegex;
 using ::testing::HasSubstr;
-
-/// A task and a node that answers it: `answers` makes the answer to each request.
-class procedure_test : public testing::Test {
- protected:
-  using answer_fn = std::function<pb::Answer(const request&)>;
-
-  /// Runs `line` to its end; a question is answered with `yes`, after `thinks_ms`.
-  command_result run(const std::string& line, const answer_fn& answer, bool yes = true,
-                     asker who = asker::person) {
-    inv = *parse_command(*split_words(line));
-    task t(inv, {}, 10'000, who);
-    std::deque<std::pair<std::size_t, request>> open;
-    std::size_t sent = 0;
-    auto s = t.start({++now_ms, 0});
-    while (s.what != kind::finish) {
-      if (!s.note.empty()) notes.push_back(s.note);
-      for (auto& r : s.send) open.emplace_back(sent++, std::move(r));
-      most_open = std::max(most_open, open.size());
-      if (s.what == kind::ask) {
-        questions.push_back(s.question);
-        now_ms += thinks_ms;
-        s = t.on_choice(yes, {++now_ms, 0});
-      } else if (s.what == kind::send && !open.empty()) {
-        const auto [which, r] = std::move(open.front());
-        open.pop_front();
-        const auto bytes = answer(r).SerializeAsString();
-        s = t.on_reply(std::as_bytes(std::span(bytes)), {++now_ms, 0}, which);
-      } else {
-        now_ms += s.wait_ms;
-        s = t.on_timer({now_ms, 0});
-      }
-    }
-    return std::move(*s.result);
-  }
-
-  invocation inv;
-  std::vector<std::string> questions;
-  std::vector<std::string> notes;
-  std::size_t most_open = 0;
-  std::uint64_t thinks_ms = 0;
-  std::uint64_t now_ms = 1000;
-};
 
 pb::VmAction action_of(const request& r) {
   pb::Command c;
@@ -601,6 +558,15 @@ TEST_F(procedure_test, a_drain_waits_until_what_boots_its_own_system_has_settled
   EXPECT_EQ(looks_of("node drain 1 --settle soon", ""), -1);
 }
 
+TEST_F(procedure_test, a_drain_says_that_a_suspended_vm_has_to_be_resumed) {
+  int looks = 0;
+  const auto sleeps = [](pb::Vm& web, int /*look*/) {
+    web.mutable_suspension()->set_step(pb::Suspension::SAVED);
+  };
+  EXPECT_EQ(run("node drain 1", moving_web(looks, sleeps)).failure.message,
+            "web cannot leave node 1 while suspended: `vm resume NAME` first");
+}
+
 TEST_F(procedure_test, a_drain_waits_for_the_only_copy_of_a_disk_that_no_vm_has) {
   enum class takes : std::uint8_t { all, none };
   auto others = takes::all;
@@ -687,6 +653,20 @@ TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_disks_are_t
   EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
   EXPECT_THAT(notes,
               testing::ElementsAre("node 3 still runs web, and has disks of stopped, elsewhere"));
+}
+
+TEST_F(procedure_test, before_a_node_is_removed_a_person_hears_whose_memory_is_there) {
+  const auto node = [](const request& q) {
+    pb::Answer a;
+    if (q.kind == frame_kind::admin) return a;
+    add_vm(a, "db", "db", 3);
+    a.mutable_vms()->mutable_vms(0)->set_phase(pb::PHASE_STOPPED);
+    a.mutable_vms()->mutable_vms(0)->mutable_suspension()->set_step(pb::Suspension::SAVED);
+    return a;
+  };
+  EXPECT_EQ(run("cluster remove 3", node, false).failure.code, errc::cancelled);
+  EXPECT_THAT(notes,
+              testing::ElementsAre("node 3 has the saved memory of db, which is lost with it"));
 }
 
 TEST_F(procedure_test, a_node_that_is_none_is_refused_whatever_its_bytes) {
