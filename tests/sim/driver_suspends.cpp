@@ -31,11 +31,9 @@ bool was_discarded_behind(const pb::Vm& vm, std::uint64_t index) {
 void driver::judge_memory(const pb::Vm& vm) {
   auto& memory = where_.sleeper.memory;
   if (!memory) return;
-  const bool any_stay = has(mutant::memory_of_any_stay);
-  if (any_stay && vm.node() != where_.id.value()) return;
-  const saved_run run{any_stay ? vm.placed_index() : memory->of.placed, memory->restarts};
-  if (vm.node() == where_.id.value() && goes_on_from(vm, run)) return;
-  if (vm.node() == where_.id.value() && vm.has_suspension() && !any_stay)
+  const bool is_here = vm.node() == where_.id.value();
+  if (is_here && goes_on_from(vm, {memory->of.placed, memory->restarts})) return;
+  if (is_here && vm.has_suspension())
     throw failure(memory_check, "the cluster keeps a VM for a memory that its node may not use");
   memory.reset();
 }

@@ -75,7 +75,6 @@ constexpr std::array<std::string_view, mutant_count> mutants{
     "own_commands_unsigned",
     "task_begun_twice",
     "image_without_task",
-    "memory_of_any_stay",
     "memory_used_twice",
 };
 

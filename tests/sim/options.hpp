@@ -90,10 +90,9 @@ enum class mutant : std::uint8_t {
   own_commands_unsigned,  // what a node does by itself is done by anybody
   task_begun_twice,       // the beginning of a task loses its operation id
   image_without_task,     // a node adds an image, whatever has become of its task
-  memory_of_any_stay,     // a node resumes a VM that has been elsewhere since it was suspended
   memory_used_twice,      // the file of a memory stays when its guest goes on
 };
-inline constexpr std::size_t mutant_count = 11;
+inline constexpr std::size_t mutant_count = 10;
 /// The names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 

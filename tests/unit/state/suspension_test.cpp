@@ -185,6 +185,14 @@ TEST_F(suspension, a_vm_that_its_host_has_suspended_waits_for_that_host) {
   EXPECT_EQ(db().reason(), "");
 }
 
+TEST_F(suspension, a_memory_that_nobody_has_heard_of_is_of_no_use_in_another_stay) {
+  ASSERT_TRUE(goes_on_from(db(), run));
+  host_goes_down();
+  ASSERT_NE(db().node(), home);
+  ASSERT_EQ(db().restarts(), run.restarts) << "only the stay tells";
+  EXPECT_FALSE(goes_on_from(db(), run));
+}
+
 TEST_F(suspension, its_owner_can_boot_it_elsewhere_while_its_node_is_down) {
   suspend();
   host_goes_down();
