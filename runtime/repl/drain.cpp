@@ -347,12 +347,12 @@ class drain final : public procedure {
       if (can_go && !has_copies_to_spare(vm)) room_.add_copy(vm.spec());
       return;
     }
-    const bool leaves =
-        vm.desired() == pb::DESIRED_DELETED || (!others_.empty() && what_binds(vm).empty());
+    const bool ends_here = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
+    const bool leaves = ends_here || (!others_.empty() && what_binds(vm).empty());
     (leaves ? here_ : vm.has_suspension() ? suspended_ : stay_).add(name);
     if (leaves && left_.size() < items_max)
       left_.try_emplace(name, vm, !is_failing(vm)).first->second.still_here(vm);
-    if (leaves && vm.desired() != pb::DESIRED_DELETED) room_.add_vm(vm.spec());
+    if (leaves && !ends_here) room_.add_vm(vm.spec());
   }
 
   /// It was on the node, and is on its way up elsewhere.

@@ -446,6 +446,22 @@ TEST_F(procedure_test, a_drain_says_what_stays_and_does_not_wait_for_it) {
   EXPECT_THAT(notes.back(), HasSubstr("copies of disks of db"));
 }
 
+TEST_F(procedure_test, a_drain_waits_for_the_vm_that_tests_a_backup) {
+  int looks = 0;
+  const auto node = [&](const request& q) {
+    pb::Answer a;
+    if (q.kind == frame_kind::command) {
+      a.mutable_nodes()->add_nodes()->set_id(1);
+    } else if (query_of(q).has_vm_list() && ++looks <= 3) {
+      add_vm(a, "backup-test-7");
+      a.mutable_vms()->mutable_vms(0)->mutable_test()->set_of("db");
+    }
+    return a;
+  };
+  EXPECT_TRUE(run("node drain 1", node).ok());
+  EXPECT_EQ(looks, 4);
+}
+
 /// A node with `web` on it, of three; whether another one could take it is said by `fits`.
 pb::Answer answer_of_drained(const request& q, bool fits) {
   pb::Answer a;
