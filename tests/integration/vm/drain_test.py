@@ -62,17 +62,20 @@ class Drain(Case):
         self.assertEqual(cluster.ok("vm", "show", "db")["cpu"],
                          {"wanted": "auto", "model": has["cpus"][0], "machine": has["machines"][0]})
 
-        def kinds():
-            return [e["kind"] for e in cluster[1].ok("event", "list", "--vm", "db")["events"]]
+        def came_live_to():
+            vm = cluster[1].ok("vm", "show", "db")
+            self.assertEqual((vm["phase"], vm["last_move"]["outcome"], vm["last_move"]["to"]),
+                             ("running", "arrived", vm["node"]))
+            return vm["node"]
 
         self.assertNotIn("restarted", self.says(cluster, "node", "drain", "1"))
-        self.assertNotEqual(self.nodes_of(cluster)["db"], 1)
+        self.assertIn(came_live_to(), (2, 3))
         self.says(cluster, "node", "undrain", "1", "--back")
-        self.assertEqual(self.nodes_of(cluster), {"db": 1})
+        self.assertEqual(came_live_to(), 1)
         cluster[0].process.terminate()
         self.assertEqual(cluster[0].process.wait(PATIENCE), 0)
-        eventually("it runs elsewhere", lambda: cluster[1].ok("vm", "show", "db")["node"] in (2, 3))
-        self.assertEqual((kinds().count("vm.moved"), kinds().count("vm.running")), (3, 1), kinds())
+        eventually("there is a leader", lambda: cluster[1].ctl("vm", "show", "db")[0] == 0)
+        self.assertIn(came_live_to(), (2, 3))
 
 
 if __name__ == "__main__":
