@@ -42,7 +42,11 @@ class Drain(Case):
         self.assertIn("not back on node 1: b", self.says(cluster, "node", "undrain", "1", "--back", code=6))
         self.assertEqual(self.nodes_of(cluster), {"a": 1, "b": away})
 
-        self.assertIn("node 1 still runs a", self.says(cluster, "cluster", "remove", "1", "--yes"))
+        self.create_on_first(cluster, "old", "--disk", "1M", "--command", "sleep 1000")
+        cluster.ok("vm", "delete", "old", "--yes")
+        eventually("it is in the trash", lambda: cluster.ok("trash", "list")["vms"])
+        self.assertIn("node 1 still runs a, and has the only copy of the deleted old",
+                      self.says(cluster, "cluster", "remove", "1", "--yes"))
         self.assertIn(cluster[1].ok("vm", "show", "a")["node"], (2, 3))
         self.assertNotIn("vm.lost_node", [e["kind"] for e in cluster[1].ok("event", "list")["events"]])
 
