@@ -148,7 +148,7 @@ class Peers(Case):
         others = {node.number for node in cluster.followers()}
         eventually("both followers have a series", lambda: peers() == others)
         gone = cluster.followers()[0].number
-        leader.ok("cluster", "remove", str(gone))
+        leader.ok("cluster", "remove", str(gone), "--no-drain")
         eventually("one of them ends", lambda: peers() == others - {gone})
 
 
