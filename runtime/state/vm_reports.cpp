@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "messages/vm_suspension.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
@@ -275,6 +276,10 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
            std::to_string(vm->generation());
   if (!is_observable(one.phase()) || !pb::Backend_IsValid(one.backend()))
     return label + "no phase or backend that a node can report";
+  // The last of a resume that has failed: the VM stays suspended, and keeps the reason.
+  if (is_suspended(*vm) && is_to_be_suspended(*vm) && one.phase() == pb::PHASE_STARTING &&
+      one.memory().step() == pb::MemoryReport::SAVED)
+    return {};
   if (vm->has_arrival()) {
     hear_of_arrival(*this, *vm, one);
     vm = vms_and_nodes.vm(id);

@@ -112,6 +112,8 @@ TEST_F(suspension, what_a_person_has_suspended_never_boots_instead_of_going_on) 
   suspend();
   f.act("db", pb::VM_RESUME);
   says(pb::PHASE_STARTING, memory::NOT_LOADED, "it is damaged");
+  says(pb::PHASE_STARTING, memory::SAVED);  // until its guard has ended
+  EXPECT_TRUE(is_suspended(db()));
   says(pb::PHASE_STOPPED, memory::SAVED);
   EXPECT_TRUE(is_suspended(db()) && is_to_be_suspended(db()));
   EXPECT_EQ(db().reason(), "it could not be resumed, and stays suspended: it is damaged");
