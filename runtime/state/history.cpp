@@ -149,7 +149,11 @@ reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chos
 
 reason observed(const pb::Vm& before, const pb::Vm& now) {
   const auto why = why_of(now);
-  const bool entered = before.phase() != now.phase() || before.pid() != now.pid();
+  // In another process, but the same guest.
+  const bool has_come_live = before.pid() == 0 && !before.events().empty() &&
+                             before.events().rbegin()->why().code() == reason::MOVED_LIVE;
+  const bool entered =
+      before.phase() != now.phase() || (before.pid() != now.pid() && !has_come_live);
   const bool says_more = why.code() != reason::NOTHING && !is_same(why_of(before), why);
   if (!entered && !says_more) return {};
   switch (now.phase()) {
