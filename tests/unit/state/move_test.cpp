@@ -102,10 +102,8 @@ TEST_F(live_move, gives_the_vm_to_the_target_which_says_how_long_the_guest_stood
   runs("web", "still_ms: 12");
   EXPECT_FALSE(web().has_arrival());
   EXPECT_EQ(web().moved().index(), id);
-  EXPECT_THAT(web().events(),
-              ::testing::Contains(::testing::Property(
-                  &pb::VmEvent::text,
-                  "moved live from node 1 to node 2; the guest stood still for 42 ms")));
+  EXPECT_EQ(web().events().rbegin()->text(),
+            "moved live from node 1 to node 2; the guest stood still for 42 ms");
   EXPECT_EQ(web().restarts(), before.restarts());
 }
 
