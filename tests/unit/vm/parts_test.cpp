@@ -11,6 +11,7 @@
 #include "runtime/vm/part_reports.hpp"
 #include "runtime/vm/part_size.hpp"
 #include "runtime/vm/part_start.hpp"
+#include "runtime/vm/part_suspension.hpp"
 #include "tests/unit/vm/support.hpp"
 
 namespace blixard::vm {
@@ -87,6 +88,7 @@ class parts : public ::testing::Test {
   qemu_line qemu_{vm_, guard_};
   agent_line agent_{vm_, qemu_};
   vm_snapshots snapshots_{vm_, qemu_, agent_};
+  vm_suspension suspension_{vm_, guard_, [] { return false; }};
   unique_fd heard_;
 };
 
@@ -105,7 +107,7 @@ TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
 }
 
 TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_time) {
-  vm_reports reports{vm_};
+  vm_reports reports{vm_, suspension_};
   reports.settle();
   reports.settle();
   ASSERT_EQ(around_.reports.size(), 1U);
@@ -317,7 +319,7 @@ TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
 }
 
 TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
-  vm_start start{vm_, guard_, snapshots_};
+  vm_start start{vm_, guard_, snapshots_, suspension_};
   vm_.files.bases = {{.disk = "a"}};
   start.begin();
   ASSERT_EQ(around_.to_make.size(), 1U);

@@ -404,6 +404,25 @@ TEST(words, about_restores_say_which_backup_and_what_came_of_it) {
   for (const auto& [why, text] : about_restores()) EXPECT_EQ(say(why), text);
 }
 
+std::vector<std::pair<reason, std::string>> of_memory_that_stays() {
+  const auto of_node = [](reason::Code code) {
+    auto out = make(code, {2});
+    out.set_said("so");
+    return out;
+  };
+  return {{of_node(reason::TARGET_REFUSES), "node 2 cannot take its memory: so"},
+          {of_node(reason::MEMORY_NOT_SENT), "its memory has not reached node 2: so"},
+          {make(reason::RUN_IS_PROCESS), "it is a process"},
+          {make(reason::RUN_IS_OLD), "an earlier version of Blixard has started it"},
+          {make(reason::RUN_NOT_COPIED), "it was started with a single copy of its disk"},
+          {make(reason::RUN_HAS_FORWARDS),
+           "its QEMU forwards its ports, because its node has no network for VMs"}};
+}
+
+TEST(words, about_memory_say_why_it_has_not_moved) {
+  for (const auto& [why, text] : of_memory_that_stays()) EXPECT_EQ(say(why), text);
+}
+
 TEST(words, there_are_some_for_every_code) {
   // Of a fix, or inside another reason.
   std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
@@ -420,6 +439,7 @@ TEST(words, there_are_some_for_every_code) {
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
+  for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
