@@ -131,8 +131,10 @@ unsigned choose_machine(const pb::Vm& vm, const qemu_offer& offer, qemu_request&
   if (!is_named && !is_offered(offer.cpus, machine.cpu())) return offer.address_bits;
   const auto bits = std::min(machine.address_bits(), offer.address_bits);
   // Without `enforce` QEMU leaves out what the host lacks, and the model is another one.
-  r.cpu =
-      escape_option(machine.cpu()) + ",enforce" + std::string{bits_option} + std::to_string(bits);
+  r.cpu = escape_option(machine.cpu()) + ",enforce";
+  // The models that QEMU emulates whole are older than RDRAND: a guest would wait for entropy.
+  if (r.accelerator == "tcg") r.cpu += ",rdrand=on";
+  r.cpu += std::string{bits_option} + std::to_string(bits);
   return bits;
 }
 

@@ -39,6 +39,16 @@ TEST(an_offer, of_a_real_qemu_has_a_model_and_a_machine) {
   EXPECT_THAT(offer.types, ::testing::Contains("pc-q35-6.0"));
 }
 
+TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
+  pb::Vm vm;
+  vm.mutable_machine()->set_cpu("Westmere-v1");
+  vm.mutable_machine()->set_address_bits(40);
+  qemu_request r;
+  r.accelerator = "tcg";
+  (void)choose_machine(vm, {{"Westmere-v1"}, {}, "Intel", 40}, r);
+  EXPECT_EQ(r.cpu, "Westmere-v1,enforce,rdrand=on,phys-bits=40");
+}
+
 TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_again) {
   const qemu_offer offer{{"Haswell-v4"}, {"pc-q35-7.2"}, "Intel", 46};
   const auto started = [&](const std::string& cpu, const std::string& type) {
