@@ -63,7 +63,7 @@ tl::expected<backup_target, error> target_of(const restore_source& from) {
 tl::expected<fetched_state, error> fetch_state(const backup_target& target,
                                                const restore_source& from) {
   auto all = backups::backups_of(target, {}, {}, {});
-  if (!all) return tl::unexpected(error{all.error()});
+  if (!all) return tl::unexpected(static_cast<const error&>(all.error()));
   const auto one = state_to_take(std::move(*all), from);
   if (!one) return tl::unexpected(one.error());
 
@@ -75,7 +75,7 @@ tl::expected<fetched_state, error> fetch_state(const backup_target& target,
   const auto read = [&]() -> tl::expected<fetched_state, error> {
     const auto dumped = backups::store{target, one->store().path()}.dump(
         one->id(), backups::state_file, file, state_file_max_bytes);
-    if (!dumped) return tl::unexpected(error{dumped.error()});
+    if (!dumped) return tl::unexpected(static_cast<const error&>(dumped.error()));
     storage::posix_file_system fs;
     auto state = consensus::read_backup(fs, file);
     if (!state) return tl::unexpected(make_error(errc::invalid_state, state.error().message));
