@@ -206,6 +206,7 @@ result_schemas::result_schemas() {
 void result_schemas::add_what_no_sample_shows() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
+  named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // of a process
   // Only of what is not UTF-8.
   for (const auto* key : {"stdout_base64", "stderr_base64"})
     named_["Output"]["properties"][key] = text;
