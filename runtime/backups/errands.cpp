@@ -27,7 +27,7 @@ class errand_run {
     std::optional<error> failed;
     for (const auto& named : targets) {
       const auto done = parse_target(named.url(), named.secrets()).and_then([this](const auto& t) {
-        return on(t).map_error([](const failure& f) -> error { return f; });
+        return on(t).map_error([](const error& why) { return why; });
       });
       if (done) continue;
       failed = done.error();

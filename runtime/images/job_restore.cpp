@@ -114,7 +114,8 @@ class jobs::fetching {
                    "`backup list " + wanted_.vm() + "` has the others: --taken TIME takes one"));
   }
   [[nodiscard]] tl::unexpected<error> failed(const backups::failure& f) {
-    return backups::blames_backup(f) ? bad(f.message) : tl::unexpected(error{f});
+    const error& why = f;
+    return backups::blames_backup(f) ? bad(f.message) : tl::unexpected(why);
   }
   void add_note(const std::string& note) {
     if (!note.empty()) out_.set_note(out_.note() + (out_.note().empty() ? "" : "; ") + note);
