@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/byte_limits.hpp"
 #include "messages/limits.hpp"
 #include "runtime/backups/catalog.hpp"
 #include "runtime/backups/store.hpp"
