@@ -114,7 +114,7 @@ constexpr std::string_view for_ever = "choose another name, or see `vm show`";
 
 /// "`vm delete` takes an operator" advises nothing: the command has to exist, and no more.
 bool names_what_is_refused(const std::filesystem::path& file, const std::string& text) {
-  const strings judges{"needs.cpp", "access.cpp", "policies.cpp", "tokens.cpp"};
+  const strings judges{"needs.cpp", "access.cpp", "policies.cpp", "restores.cpp", "tokens.cpp"};
   return file.parent_path().filename() == "state" && text.starts_with('`') &&
          std::ranges::find(judges, file.filename().string()) != judges.end();
 }
