@@ -126,7 +126,7 @@ void show_policy(const machine::tables& t, const pb::PolicyList& query, const ri
 
 void show_covers(const machine::tables& t, const rights& asker, pb::Vm& vm) {
   const auto& policies = std::get<policy_table>(t.all).items();
-  if (policies.size() == 0) return;
+  if (policies.empty()) return;
   const policy_teller teller{t, asker};
   policies.for_each([&](const policy_table::item& i) {
     const pb::Policy& policy = *i.message;

@@ -344,7 +344,7 @@ void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer) {
 }
 
 void follow_policies(const at_work& w) {
-  if (std::get<policy_table>(w.tables.all).items().size() != 0) follow_vms(w);
+  if (!std::get<policy_table>(w.tables.all).items().empty()) follow_vms(w);
   if (w.vms_and_nodes.replaced().nodes.empty() || planted(policy_bug::run_outlives_its_node))
     return;
   const auto runs = run_rows(w).frozen();
