@@ -284,7 +284,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
   if (i.has("--vm")) return fetch_backup(i, c);
   if (i.args.empty())
     return refuse("there is no backup to restore",
-                  "give a FILE that `backup create VM` made, or --vm VM for a backup on a target");
+                  "give the FILE of a backup, or --vm VM for a backup on a target");
   for (const std::string_view flag : {"--taken", "--from", "--secrets"})
     if (i.has(flag))
       return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
