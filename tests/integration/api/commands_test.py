@@ -65,6 +65,7 @@ class OneNode(SharedCluster):
         ok("network/show", name="net")
         ok("node/cordon", node="alpha")
         ok("node/uncordon", node=1)
+        ok("policy/create", name="full", vm=["guest"], at="02:00", do="snapshot", keep="3d")
         known = {"name": "full", "node": 1, "disk": "data", "image": "tiny", "key": "-k", "tenant": "acme"}
         for path, methods in self.api.description()["paths"].items():
             if "get" not in methods or path in Api.tried or path in ("/v1/event/follow", "/v1/vm/console",
