@@ -109,10 +109,10 @@ void world::strike(fault f) {
     case fault::ring:
     case fault::bridge:
     case fault::flapping:
-      return cut_links(f);
+    case fault::lease_edge:
+      return f == fault::lease_edge ? cut_at_the_edge() : cut_links(f);
     case fault::power_call:
-      if (!m->where.spoiled) m->where.disk.lose_power_in(1 + dice_.below(10));
-      return;
+      return m->where.spoiled ? void() : m->where.disk.lose_power_in(1 + dice_.below(10));
     case fault::sync_error:
       return fail_sync(*m);
     case fault::disk_full:
@@ -133,8 +133,6 @@ void world::strike(fault f) {
     case fault::pause:
     case fault::stall:
       return f == fault::pause ? pause(*m) : stall(*m);
-    case fault::lease_edge:
-      return cut_at_the_edge();
     case fault::lost_disk:
     case fault::old_copy:
     case fault::all_copies:
