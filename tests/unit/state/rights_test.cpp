@@ -132,10 +132,35 @@ std::string set_vm(const std::string& more) {
   return "vm_set { tenant: 'shop' name: 'shop-db' " + more + " }";
 }
 
+std::vector<judged> of_ways_back() {
+  return {
+      {"task_begin { task { kind: BACKUP tenant: 'shop' } }", in_shop},
+      {"task_begin { task { kind: CLUSTER_BACKUP } }", admins_of_all},
+      {"snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'debian' }", in_shop},
+      {"vm_undelete { which { tenant: 'shop' name: 'x' } }", in_shop},
+      {"trash_delete { tenant: 'shop' name: 'x' }", in_shop},
+      {"policy_create { policy { name: 'x' tenant: 'shop' action: SNAPSHOT } }", in_shop},
+      {"policy_create { policy { name: 'x' tenant: '*' action: STOP } }", operators_of_all},
+      {"policy_create { policy { name: 'x' tenant: 'shop' url: '/t' } }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 9 }", admins_in_shop},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 10 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 14 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } secrets: 's' }", admins_of_all},
+      {"policy_delete: 'shop-nightly'", admins_in_shop},
+      {"policy_run { name: 'shop-nightly' }", in_shop},
+      {"policy_run { tenant: 'shop' vm: 'shop-db' }", in_shop},
+      {"policy_forget: '/t'", admins_of_all},
+      {"backup_return { create { spec { tenant: 'shop' } } }", in_shop},
+      {"backup_return { create { spec { tenant: 'crm' } restored { test {} } } }",
+       operators_of_all},
+      {"backup_return { create { spec { tenant: 'shop' qemu { kernel: '/k' } } } }", admins_of_all},
+  };
+}
+
 /// The rules of level 2. Members of every version judge by them while that level holds: a later
 /// one gets a table of its own.
 std::vector<judged> level_2() {
-  return {
+  std::vector<judged> rows{
       {new_vm(""), in_shop},
       {new_vm("priority: 500 ports { host: 1024 guest: 22 } image: 'debian'"), in_shop},
       {new_vm("nics { network: 'shop-net' } qemu { append: 'quiet' }"), in_shop},
@@ -169,10 +194,7 @@ std::vector<judged> level_2() {
       {"disk_set { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_delete { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_verify { tenant: 'shop' name: 'x' }", in_shop},
-      {"vm_undelete { which { tenant: 'shop' name: 'x' } }", in_shop},
-      {"trash_delete { tenant: 'shop' name: 'x' }", in_shop},
       {"disk_remove { id: 'x' }", operators_of_all},
-      {"snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'debian' }", in_shop},
       {"image_add { image { name: 'x' tenant: 'shop' } }", in_shop},
       {"image_add { image { name: 'x' source { tenant: 'shop' } } }", in_shop},
       {"image_add { image { name: 'x' tenant: 'shop' source { tenant: 'crm' } } }",
@@ -182,25 +204,8 @@ std::vector<judged> level_2() {
       {"rule_create { name: 'x' to_tenant: 'shop' from_tenant: 'crm' }", in_shop},
       {"rule_create { name: 'x' to_tenant: 'crm' from_tenant: 'shop' }", operators_of_all},
       {"rule_delete: 'shop-in'", in_shop},
-      {"policy_create { policy { name: 'x' tenant: 'shop' action: SNAPSHOT } }", in_shop},
-      {"policy_create { policy { name: 'x' tenant: '*' action: STOP } }", operators_of_all},
-      {"policy_create { policy { name: 'x' tenant: 'shop' url: '/t' } }", admins_of_all},
-      {"policy_set { policy { name: 'shop-nightly' } fields: 9 }", admins_in_shop},
-      {"policy_set { policy { name: 'shop-nightly' } fields: 10 }", admins_of_all},
-      {"policy_set { policy { name: 'shop-nightly' } fields: 14 }", admins_of_all},
-      {"policy_set { policy { name: 'shop-nightly' } secrets: 's' }", admins_of_all},
-      {"policy_delete: 'shop-nightly'", admins_in_shop},
-      {"policy_run { name: 'shop-nightly' }", in_shop},
-      {"policy_run { tenant: 'shop' vm: 'shop-db' }", in_shop},
-      {"policy_forget: '/t'", admins_of_all},
       {"task_cancel: 1", in_shop},
-      {"task_begin { task { kind: BACKUP tenant: 'shop' } }", in_shop},
       {"task_begin { task { kind: IMAGE tenant: 'shop' source: FROM_URL } }", operators_of_all},
-      {"task_begin { task { kind: CLUSTER_BACKUP } }", admins_of_all},
-      {"backup_return { create { spec { tenant: 'shop' } } }", in_shop},
-      {"backup_return { create { spec { tenant: 'crm' } restored { test {} } } }",
-       operators_of_all},
-      {"backup_return { create { spec { tenant: 'shop' qemu { kernel: '/k' } } } }", admins_of_all},
       {"node_cordon { node: 1 }", operators_of_all},
       {"node_drain { node: 1 }", operators_of_all},
       {"quota_set { quota { tenant: 'shop' } }", admins_of_all},
@@ -219,6 +224,8 @@ std::vector<judged> level_2() {
       {"token_create { name: 'nobody-yet' }", admins_of_all},
       {"token_create { }", admins_of_all},
   };
+  for (auto& row : of_ways_back()) rows.push_back(std::move(row));
+  return rows;
 }
 
 TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) {
