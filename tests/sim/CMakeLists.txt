@@ -112,6 +112,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       # nor do VMs come back to a node just when it returns, nor stay frozen where hosts lose power
       set(more --fault returned_to=0.9 --fault partition=0.03 --fault crash=0 --fault power_cut=0 --fault power_call=0
         --fault membership=0 --fault short_reign=0 --fault witnesses=0)
+    elseif(name STREQUAL lease_without_drift)
+      set(more --fault lease_reads=1 --fault drift=1)  # nor do most read by lease with clocks that drift
     elseif(name STREQUAL lease_from_arrival)
       set(more --fault delay=0.1)
     endif()
