@@ -60,6 +60,7 @@ struct machine_shape {
   bool disk_image = false;
   bool own_disk = false;
   bool seed = false;
+  bool screen = false;
   bool copied = false;
   bool user_network = false;
   std::vector<qemu_link> links;

@@ -31,6 +31,7 @@ inline constexpr const char* lock = "lock";
 inline constexpr const char* socket = "guard.sock";
 inline constexpr const char* qmp = "qmp.sock";
 inline constexpr const char* agent = "agent.sock";  // of the guest's agent
+inline constexpr const char* screen = "screen.sock";  // VNC, for its node alone
 inline constexpr const char* console = "console.log";
 inline constexpr const char* typed = "console.in";     // what people type there, a named pipe
 inline constexpr const char* errors = "stderr.log";    // QEMU's own messages

@@ -55,6 +55,7 @@ struct qemu_request {
   /// (NBD); the guest stands still until the guard lets it begin.
   bool copied = false;
   std::vector<qemu_port> ports;
+  bool screen = false;  // a graphics card and a tablet; a microvm has none
   std::vector<qemu_link> links;          // on the descriptors of tap.hpp
   std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
   std::string machine;                   // the type of a q35, with its version; empty: the newest

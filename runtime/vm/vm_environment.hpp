@@ -13,7 +13,7 @@
 namespace blixard::vm {
 
 /// Which of a VM's descriptors an event is about.
-enum class fd_role : std::uint8_t { control = 1, guard = 2, qmp = 3, agent = 4, probe = 5 };
+enum class fd_role : std::uint8_t { control = 1, guard = 2, qmp = 3, agent = 4, probe = 5, screen = 6 };
 
 /// Locks of the folders of a VM's disks, in their order: nobody else writes there.
 using claimed_disks = tl::expected<std::vector<unique_fd>, error>;
@@ -21,8 +21,8 @@ using claimed_disks = tl::expected<std::vector<unique_fd>, error>;
 class vm_environment {
  public:
   virtual ~vm_environment() = default;
-  /// Adds the descriptor to the loop (readable); closing it takes it out again. Of `agent` and
-  /// `probe` each change is told once, also that they have become writable.
+  /// Adds the descriptor to the loop (readable); closing it takes it out again. Of `agent`,
+  /// `probe` and `screen` each change is told once, also that they have become writable.
   virtual void watch(std::uint64_t vm, fd_role role, int fd) = 0;
   virtual void report(const pb::VmReport_One& report) = 0;
   virtual void wish(std::uint64_t vm, const copies::wish& w) = 0;

@@ -157,6 +157,7 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::CLUSTER_HAS_LEVEL, {"cluster.level"}},
     {reason::MORE_EVENTS, {"events.more"}},
     {reason::TYPED_ON_CONSOLE, {"vm.console", "typed on its console", "type on its console"}},
+    {reason::OPENED_SCREEN, {"vm.screen", "opened its screen", "open its screen"}},
     {reason::READ_DISK_FILE, {"file.read", "read", "read it"}},
     {reason::READ_BACKUP, {"cluster.backup", "read as a backup", "read it as a backup"}},
     {reason::RAN_IN_GUEST, {"vm.exec", "asked to run $", "run $ in it"}},
