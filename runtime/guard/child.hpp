@@ -70,6 +70,7 @@ struct child_files {
   std::vector<int> disk_locks;  // stay open in the child, too
   std::vector<int> disks;       // QEMU's ends of copied disks; become those after it
   std::vector<int> taps;        // become those from first_tap_fd on
+  int tpm = -1;                 // becomes tpm_fd
 };
 
 struct child_process {

@@ -16,15 +16,17 @@ namespace blixard::vm {
 
 // Found by the library beside their types.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(qemu_link, address, mtu)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(windows_machine, is, sata_disk, e1000e, probe_disk,
+                                   generation_id)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_processor, number, socket, core, thread)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_memory, number, slot, address, bytes)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts, set_index,
                                    started_index)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
                                    memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
-                                   seed, copied, user_network, links, loose_cards, forwards,
-                                   more_processors, more_memory, disk_ports, attached, cpu_features,
-                                   run)
+                                   seed, tpm, windows, copied, user_network, links, loose_cards,
+                                   forwards, more_processors, more_memory, disk_ports, attached,
+                                   cpu_features, run)
 
 namespace {
 
@@ -143,6 +145,7 @@ tl::expected<machine_shape, error> decode_shape(std::string_view text) {
   }
   if (!is_plain(s.machine, "-.") || !(s.machine.empty() || s.machine.starts_with("pc-q35-")))
     return malformed("that is no type of machine");
+  if (!is_plain(s.windows.generation_id, "-")) return malformed("that is no generation id");
   if (!is_plain(s.cpu, "-._,=+")) return malformed("that is no model of a processor");
   if (std::max({s.links.size(), s.forwards.size(), s.more_processors.size(), s.more_memory.size(),
                 s.disk_ports.size(), s.attached.size()}) > parts_max)

@@ -46,6 +46,16 @@ struct plugged_memory {
   friend bool operator==(const plugged_memory&, const plugged_memory&) = default;
 };
 
+/// What a machine has because its guest is Windows (runtime/vm/windows.hpp).
+struct windows_machine {
+  bool is = false;
+  bool sata_disk = false;  // its own disk; else virtio
+  bool e1000e = false;     // its links; else virtio
+  bool probe_disk = false;
+  std::string generation_id;  // a UUID
+  friend bool operator==(const windows_machine&, const windows_machine&) = default;
+};
+
 struct machine_shape {
   // As in qemu_request.
   std::string accelerator;
@@ -63,6 +73,8 @@ struct machine_shape {
   bool screen = false;
   bool copied = false;
   bool user_network = false;
+  bool tpm = false;
+  windows_machine windows;
   std::vector<qemu_link> links;
   std::vector<std::string> loose_cards;
   std::vector<std::string> forwards;  // as in launch_plan

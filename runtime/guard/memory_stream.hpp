@@ -51,6 +51,8 @@ class memory_stream {
   void go_on();
 
   [[nodiscard]] step now() const noexcept { return state_.is; }
+  /// The memory of a guest that may still run is on its way out.
+  [[nodiscard]] bool is_sending() const noexcept { return sends_ && now() == step::flowing; }
   /// It keeps the guest from running, or may at any moment.
   [[nodiscard]] bool holds_guest() const noexcept { return holds_; }
 

@@ -49,6 +49,10 @@ class guard_monitor {
   }
   /// True once, when what hold(copies) asked for is so.
   [[nodiscard]] bool take_stood_still() noexcept { return std::exchange(stood_still_, false); }
+  /// Whether the guest stands still for that, or was told to.
+  [[nodiscard]] bool holds(cause why) const noexcept {
+    return held_.test(static_cast<std::size_t>(why));
+  }
   /// A guest that somebody has paused or that has suspended itself would not hear it, and goes on
   /// first. One that still boots does not, either, nor one that is held for another cause.
   void press_power_button();

@@ -65,6 +65,15 @@ copied_disks copied_in(const json& j) {
       {tls.at(0).get<std::string>(), tls.at(1).get<std::string>(), tls.at(2).get<std::string>()}};
 }
 
+json json_of(const tpm_plan& t) {
+  return {{"program", t.program}, {"disk", t.disk}, {"was_kept", t.was_kept}, {"is_new", t.is_new}};
+}
+
+tpm_plan tpm_in(const json& j) {
+  return {j.value("program", ""), j.value("disk", ""), j.value("was_kept", false),
+          j.value("is_new", false)};
+}
+
 json json_of(const kept_memory& k) {
   return {{"is", kept_names.at(static_cast<std::size_t>(k.is))},
           {"order", k.order},
@@ -135,6 +144,8 @@ std::string encode(const launch_plan& p) {
                    {"resumes", p.resumes},
                    {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
+                   {"tpm", json_of(p.tpm)},
+                   {"presses_keys", p.presses_keys},
                    {"network_space", p.network_space},
                    {"disks", p.disks},
                    {"ports", p.ports},
@@ -179,6 +190,8 @@ std::string encode(const guard_state& s) {
                    {"kept", json_of(s.kept)},
                    {"wish", s.wish},
                    {"copies", s.copies},
+                   {"tpm_kept", s.tpm_kept},
+                   {"tpm_trouble", s.tpm_trouble},
                    {"plugs", s.plugs},
                    {"closed", s.closed},
                    {"disks", s.disks},
@@ -226,6 +239,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.resumes = j.value("resumes", false);
   p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
+  if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
+  p.presses_keys = j.value("presses_keys", false);
   p.network_space = j.value("network_space", std::string{});
   p.disks = j.value("disks", std::vector<std::string>{});
   p.ports = j.value("ports", std::vector<std::string>{});
@@ -270,6 +285,8 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
   s.wish = j.value("wish", "");
   s.copies = j.value("copies", "");
+  s.tpm_kept = j.value("tpm_kept", false);
+  s.tpm_trouble = j.value("tpm_trouble", "");
   s.plugs = j.value("plugs", false);
   s.closed = j.value("closed", false);
   s.disks = j.value("disks", std::vector<std::string>{});

@@ -30,7 +30,7 @@ inline constexpr const char* state = "state.json";
 inline constexpr const char* lock = "lock";
 inline constexpr const char* socket = "guard.sock";
 inline constexpr const char* qmp = "qmp.sock";
-inline constexpr const char* agent = "agent.sock";  // of the guest's agent
+inline constexpr const char* agent = "agent.sock";    // of the guest's agent
 inline constexpr const char* screen = "screen.sock";  // VNC, for its node alone
 inline constexpr const char* console = "console.log";
 inline constexpr const char* typed = "console.in";     // what people type there, a named pipe
@@ -51,6 +51,14 @@ struct copied_disks {
   std::string owner;              // the text of vm.json
   std::uint32_t lag_seconds = 0;  // pb::VmSpec.copy_lag_seconds
   tls_files tls;
+};
+
+/// The TPM of a guest (guard_tpm.hpp).
+struct tpm_plan {
+  std::string program;    // swtpm; empty: there is no TPM
+  std::string disk;       // the file of the VM's disk `firmware`, which keeps its state
+  bool was_kept = false;  // there, as the cluster knows: if it is not, the VM does not start
+  bool is_new = false;    // whatever is there
 };
 
 /// One start of a VM, resolved to the last argument.
@@ -83,6 +91,8 @@ struct launch_plan {
   bool guard_qmp = false;
   bool resumes = false;             // qemu: its guest goes on from name_of::memory
   bool suspends_with_host = false;  // qemu: a guard that is told to end saves its memory there
+  tpm_plan tpm;
+  bool presses_keys = false;  // qemu: an installer on a CD waits for one (part_windows.hpp)
   copied_disks copied;
   /// qemu: ids of the disks that the node has made, in order, and what is in the ports in which
   /// disks come and go while it runs; empty: nothing.
@@ -103,6 +113,8 @@ struct launch_plan {
 
 /// Where QEMU finds its end of the guard's monitor, a pair of sockets that exists before QEMU does.
 inline constexpr int guard_monitor_fd = 3;
+/// And that of the pair to swtpm: behind those of the disks, before those of the links.
+inline constexpr int tpm_fd = 99;
 
 enum class guard_phase : std::uint8_t { starting, running, paused, exited };
 /// Who ended a VM.
@@ -176,6 +188,8 @@ struct guard_state {
   kept_memory kept;
   std::string wish;    // copies::wish, to be carried to the cluster (disk_copies.hpp); empty: none
   std::string copies;  // for a person: what is wrong with them
+  bool tpm_kept = false;    // the state of this run's TPM has reached its disk
+  std::string tpm_trouble;  // for a person: why its last change has not
   // qemu: disks that come and go while it runs (disk_plugs.hpp)
   bool plugs = false;              // the guard knows how
   bool closed = false;             // the guest stands still, to be given other disks

@@ -77,6 +77,9 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
     o.witness = is_witness(r, *n.facts);
     if (c.add(o)) return true;
   }
+  if (r.in.level >= tpm_level && r.spec.tpm() && !n.facts->qemu().swtpm() &&
+      c.add(of_kind(objection_kind::tpm)))
+    return true;
   if (!has_backend(*n.facts, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
     return true;
   if (r.in.level >= machines_level && !has_cpu(*n.facts, r.spec.cpu()) &&
@@ -188,6 +191,8 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
       return lacks_cpu(*n.facts, r.spec.cpu());
     case label:
       return label_reason(r.spec.placement().constraints(o.constraint), *n.facts);
+    case tpm:
+      return make_reason(reason::LACKS_SWTPM);
     case vcpus:
       return make_reason(reason::LACKS_VCPUS, {o.need, o.free, o.total});
     case memory:
@@ -222,6 +227,7 @@ std::uint64_t effort(const objection& o) {
     case guest:
     case unnamed:
     case group:
+    case tpm:
     case port:
       return 2 * step;
     case pinned:

@@ -84,6 +84,7 @@ enum class objection_kind : std::uint8_t {
   guest,  // there is nothing to boot
   cpu,    // the model that the VM names
   label,
+  tpm,  // the node lacks swtpm
   vcpus,
   memory,
   disk,

@@ -72,6 +72,9 @@ inline constexpr std::uint32_t tasks_level = 2;
 /// From there on a VM gets a processor model and a machine type that all nodes have.
 inline constexpr std::uint32_t machines_level = 2;
 
+/// From there on a VM can have a TPM, and be made for Windows.
+inline constexpr std::uint32_t tpm_level = 2;
+
 /// From there on a drain remembers its VMs: it waits until they run, and can bring them back.
 inline constexpr std::uint32_t drains_level = 2;
 

@@ -56,6 +56,7 @@ struct capacity {
 struct qemu_info {
   std::string binary;       // absolute path of qemu-system-x86_64
   std::string version;      // "7.2.22"
+  std::string swtpm;        // its path; empty: it is not installed
   std::string accelerator;  // "kvm" where a KVM virtual machine really runs under QEMU, else "tcg"
   qemu_offer offer;
   std::string why;  // why there is no QEMU, or why not KVM; for a person

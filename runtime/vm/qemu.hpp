@@ -54,8 +54,11 @@ struct qemu_request {
   /// What is written to those goes to sockets, too, on the descriptors after the guard's monitor
   /// (NBD); the guest stands still until the guard lets it begin.
   bool copied = false;
+  bool tpm = false;  // on tpm_fd
+  windows_machine windows;
+  std::int64_t clock_seconds = 0;  // of Windows: what its clock shows at the start, as unix time
   std::vector<qemu_port> ports;
-  bool screen = false;  // a graphics card and a tablet; a microvm has none
+  bool screen = false;                   // a graphics card and a tablet; a microvm has none
   std::vector<qemu_link> links;          // on the descriptors of tap.hpp
   std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
   std::string machine;                   // the type of a q35, with its version; empty: the newest

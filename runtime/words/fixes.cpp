@@ -92,6 +92,8 @@ std::string fix_of(const obstacle& o) {
     case reason::LACKS_CPU:
       return "ask for --cpu " + (name_of(o.why, 1).empty() ? "auto" : name_of(o.why, 1)) +
              " instead, which " + o.node + " has";
+    case reason::LACKS_SWTPM:
+      return "install the package swtpm on " + o.node + " and restart the node";
     case reason::LACKS_LABEL:
       return label_fix(o);
     case reason::LACKS_VCPUS:

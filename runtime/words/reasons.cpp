@@ -15,6 +15,7 @@
 #include "runtime/words/suspension.hpp"
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
+#include "runtime/words/tpm.hpp"
 
 namespace blixard::words {
 namespace {
@@ -473,6 +474,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_task(v, why, cause);
   if (out.empty()) out = of_move(v, why, cause);
   if (out.empty()) out = of_mobility(v, why);
+  if (out.empty()) out = of_tpm_and_windows(why);
   if (out.empty()) out = of_restores(why, cause);
   if (out.empty()) out = of_suspension(v, why, cause);
   if (out.empty()) out = of_health(why, cause);

@@ -439,6 +439,10 @@ TEST(words, there_are_some_for_every_code) {
   EXPECT_EQ(say(make(reason::OPENED_SCREEN)), "opened its screen");
   known.insert(reason::OPENED_SCREEN);
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
+  for (const auto one : {reason::LACKS_SWTPM, reason::GOT_NEW_TPM, reason::HAS_VIRTIO_DRIVER}) {
+    EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // the texts: tpm_state_test.cpp
+    known.insert(one);
+  }
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
   for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
