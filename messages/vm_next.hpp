@@ -26,6 +26,12 @@ inline void take_next(pb::Vm& vm) {
     *vm.mutable_nics() = next.nics();
   }
   if (next.has_qemu()) *spec.mutable_qemu() = next.qemu();
+  if (next.has_devices()) {
+    *spec.mutable_cdroms() = next.devices().cdroms();
+    spec.set_watchdog(next.devices().watchdog());
+    spec.set_cdrom_first(next.devices().cdrom_first());
+    spec.set_returns_memory(next.devices().returns_memory());
+  }
   if (next.has_process()) *spec.mutable_process() = next.process();
 }
 

@@ -146,6 +146,23 @@ bool check_ports(const request& r, const node_usage& n, collector& c) {
   return false;
 }
 
+bool has_device(const pb::Node& n, const std::string& name) {
+  return std::ranges::find(n.devices(), name, &pb::HostDevice::name) != n.devices().end();
+}
+
+bool check_devices(const request& r, const node_usage& n, collector& c) {
+  if (r.in.level < devices_level) return false;
+  for (int i = 0; i < r.spec.devices_size(); ++i) {
+    const auto& name = r.spec.devices(i);
+    if (has_device(*n.facts, name) && without(r, n, r.in.group_count(device_name(name), n.id)) == 0)
+      continue;
+    objection o = of_kind(objection_kind::device);
+    o.constraint = i;
+    if (c.add(o)) return true;
+  }
+  return false;
+}
+
 reason label_reason(const pb::Constraint& c, const pb::Node& n) {
   const std::string* value = label_of(n, c.key());
   return make_reason(reason::LACKS_LABEL,
@@ -204,6 +221,11 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
                          {r.spec.placement().anti_affinity_group()});
     case port:
       return make_reason(reason::PORT_TAKEN, {o.need});
+    case device: {
+      const auto& name = r.spec.devices(o.constraint);
+      return make_reason(has_device(*n.facts, name) ? reason::DEVICE_TAKEN : reason::LACKS_DEVICE,
+                         {}, {name});
+    }
     case away: {
       auto out = make_reason(reason::DISK_ELSEWHERE);
       for (const auto home : r.homes) out.add_n(home);
@@ -232,6 +254,8 @@ std::uint64_t effort(const objection& o) {
       return 2 * step;
     case pinned:
       return 3 * step;
+    case device:
+      return 5 * step;
     case vcpus:
     case memory:
     case disk: {
@@ -283,6 +307,10 @@ bool boots_default_guest(const pb::VmSpec& spec) noexcept {
 
 std::string port_name(std::uint32_t host_port) {
   return group_name({}, std::to_string(host_port));  // no tenant has an empty name
+}
+
+std::string device_name(std::string_view device) {
+  return group_name({}, "device " + std::string{device});
 }
 
 request make_request(const inventory& in, const pb::VmSpec& spec, const plan_options& options) {
@@ -364,7 +392,7 @@ bool find_objections(const request& r, const node_usage& n, std::vector<objectio
     return false;
   }
   return !check_identity(r, n, c) && !check_labels(r, n, c) && !check_capacity(r, n, c) &&
-         !check_group(r, n, c) && !check_ports(r, n, c) && c.clean();
+         !check_group(r, n, c) && !check_ports(r, n, c) && !check_devices(r, n, c) && c.clean();
 }
 
 void describe(const request& r, const node_usage& n, const std::vector<objection>& against,

@@ -21,6 +21,8 @@ namespace blixard::state {
 /// Who wants one port of its host is counted like an anti-affinity group of that name, which is all
 /// tenants'.
 [[nodiscard]] std::string port_name(std::uint32_t host_port);
+/// The same of a device of its host.
+[[nodiscard]] std::string device_name(std::string_view device);
 
 /// Whether a virtual machine of it boots the default guest: it names nothing else.
 [[nodiscard]] bool boots_default_guest(const pb::VmSpec& spec) noexcept;
@@ -90,13 +92,14 @@ enum class objection_kind : std::uint8_t {
   disk,
   group,
   port,  // another VM there has it
+  device,  // of the host: it has none, or another VM has it
   away,  // the VM's disk is on another node
 };
 
 /// One reason against a node.
 struct objection {
   objection_kind kind;
-  int constraint = 0;       // of a label: which one
+  int constraint = 0;       // of a label, of a device: which one
   std::uint64_t need = 0;   // of a resource; of a group: members here; of a port: which one
   std::uint64_t free = 0;   // of a resource; of a group: the limit
   std::uint64_t total = 0;  // of a resource: the node's capacity

@@ -78,6 +78,9 @@ inline constexpr std::uint32_t tpm_level = 2;
 /// From there on a drain remembers its VMs: it waits until they run, and can bring them back.
 inline constexpr std::uint32_t drains_level = 2;
 
+/// From there on VMs have CD drives, watchdogs, devices of their hosts, and limits for their disks.
+inline constexpr std::uint32_t devices_level = 2;
+
 /// From there on a VM moves with its memory where it can.
 inline constexpr std::uint32_t live_moves_level = 2;
 

@@ -106,6 +106,7 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
   const auto each = [this](const pb::Vm* vm, const auto& f) {
     if (vm == nullptr) return;
     if (!vm->spec().image().empty()) f(by_name_, vm->spec().image());
+    for (const auto& medium : vm->media()) f(by_medium_, medium.image());
     for (const auto& disk : vm->disks())
       if (!disk.base().empty()) f(disk.format().empty() ? by_base_ : by_former_base_, disk.base());
   };
@@ -120,6 +121,10 @@ void image_index::update(const pb::Vm* old, const pb::Vm* now) {
 
 const std::set<vm_id>& image_index::named(std::string_view image) const {
   return all_of(by_name_, image);
+}
+
+const std::set<vm_id>& image_index::in_drive(std::string_view image) const {
+  return all_of(by_medium_, image);
 }
 
 const std::set<vm_id>& image_index::to_begin_as(std::string_view hash) const {

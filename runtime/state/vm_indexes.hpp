@@ -73,12 +73,15 @@ class image_index {
   [[nodiscard]] const std::set<vm_id>& to_begin_as(std::string_view hash) const;
   /// With a disk that began as that file, and has been written to since.
   [[nodiscard]] const std::set<vm_id>& began_as(std::string_view hash) const;
+  /// With that image in a CD drive, now or from their next start on.
+  [[nodiscard]] const std::set<vm_id>& in_drive(std::string_view image) const;
 
  private:
   using users = std::map<std::string, std::set<vm_id>, std::less<>>;
   users by_name_;
   users by_base_;
   users by_former_base_;
+  users by_medium_;
 };
 
 /// Who is being moved, or has its copies compared.

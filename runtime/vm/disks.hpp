@@ -90,9 +90,11 @@ struct attached_disk {
 struct disk_base {
   std::string disk;         // its id, in text
   std::string hash;         // sha256 of the image, in bytes
-  std::string format;       // of the image: raw or qcow2
+  std::string format;       // of the image: raw or qcow2; or medium_format
   std::uint64_t bytes = 0;  // that the disk has
 };
+/// Of a CD, which is read where it is: it has to be on this node, and no disk is made of it.
+inline constexpr const char* medium_format = "iso";
 /// Where such a disk is put when it is whole and durable, until its VM takes it.
 [[nodiscard]] std::string path_of_made_disk(const std::string& data_dir, const std::string& disk);
 

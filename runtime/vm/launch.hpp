@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <tl/expected.hpp>
 #include <vector>
@@ -40,6 +41,8 @@ struct launch_context {
   std::string network_space;   // where that is; empty: on the host
   /// The guest does not boot, but goes on from its memory, on this machine.
   const machine_shape* incoming = nullptr;
+  std::string data_dir = {};                                    // where images are
+  const std::map<std::string, std::string>* devices = nullptr;  // of this host; null: none
 };
 
 /// The wish behind a pb::Vm, with the defaults where the policy has zeros.

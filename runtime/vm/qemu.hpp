@@ -14,6 +14,7 @@
 
 #include "messages/errc.hpp"
 #include "runtime/guard/machine_shape.hpp"
+#include "runtime/vm/qemu_devices.hpp"
 
 namespace blixard::vm {
 
@@ -49,6 +50,7 @@ struct qemu_request {
   std::string disk_format = "raw";
   std::vector<qemu_disk> disks;  // beside that
   std::uint32_t free_ports = 0;  // for disks that come while it runs; a microvm has none
+  qemu_devices devices;
   std::string seed;  // what a guest finds at its first boot (seed.hpp): a drive that it only reads
   bool boots_from_disk = false;  // from the first of these, which was made of an image
   /// What is written to those goes to sockets, too, on the descriptors after the guard's monitor

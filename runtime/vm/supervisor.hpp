@@ -54,6 +54,7 @@ struct disks_made {
   bool ended = false;
   error failure{.code = errc::ok};  // ended: ok, or why not
   std::string how_far;              // until then, for a person
+  bool of_media = false;            // it is about CDs, which were only to be fetched
 };
 
 struct supervisor_options {
@@ -86,6 +87,7 @@ struct supervisor_options {
   /// Of the links that VMs have to this node's network (tap.hpp); 0: there is none.
   std::uint32_t link_mtu = 0;
   std::string network_space;
+  std::map<std::string, std::string> devices;  // of this host, by name (device_address.hpp)
   /// What a guard that copies disks needs; no node: nothing is copied here.
   copied_disks copied;
   /// Makes sure that no other node writes to this disk (id in text) here, as long as the result is

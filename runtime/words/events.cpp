@@ -124,6 +124,8 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::DISK_AWAY, {"vm.lost_node"}},
     {reason::NODE_GAVE_UP, {"vm.given_up"}},
     {reason::NEVER_WELL, {"vm.unwell"}},
+    {reason::WATCHDOG_FIRED, {"vm.watchdog"}},
+    {reason::DISK_LIMITED, {"disk.set"}},
     {reason::TOLD_TO_VERIFY, {"vm.verify_begun"}},
     {reason::VERIFY_DUE, {"vm.verify_begun"}},
     {reason::TASK_TO_STOP, {"task.cancel"}},

@@ -106,6 +106,11 @@ std::string fix_of(const obstacle& o) {
     case reason::PORT_TAKEN:
       return "forward another port of the host than " + std::to_string(number_of(o.why, 0)) +
              " or add a node";
+    case reason::LACKS_DEVICE:
+      return "start " + o.node + " with --device " + name_of(o.why, 0) +
+             "=ADDRESS or leave that device out";
+    case reason::DEVICE_TAKEN:
+      return "take device " + quote(name_of(o.why, 0)) + " from the VM that has it on " + o.node;
     case reason::DISK_ELSEWHERE:
       return "bring " + node_names(o.why.n(), o.v.names) + " back";
     default:

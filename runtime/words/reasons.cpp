@@ -3,6 +3,7 @@
 #include <string_view>
 
 #include "runtime/base/units.hpp"
+#include "runtime/words/devices.hpp"
 #include "runtime/words/events.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/health.hpp"
@@ -467,6 +468,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_place(v, why, cause);
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);
+  if (out.empty()) out = of_devices(why);
   if (out.empty()) out = of_node(v, why);
   if (out.empty()) out = of_memory(v, why);
   if (out.empty()) out = of_keeping(v, why);
