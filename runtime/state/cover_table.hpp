@@ -21,6 +21,7 @@ class cover_table {
  public:
   using rows = named_table<pb::Cover, &pb::Cover::key, cover_noun>;
   /// The time of its last good run, and its key: who has gone without for the longest is first.
+  /// Those whose last attempt has used up its time are behind all others.
   using place = std::pair<std::int64_t, std::string>;
   /// Of the VMs of one policy.
   struct tally {

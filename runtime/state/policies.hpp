@@ -31,6 +31,10 @@ namespace blixard::state {
 inline constexpr std::uint32_t policies_level = 2;
 
 inline constexpr std::size_t policies_max = 100;
+/// For who is no admin of all tenants, and so cannot make a policy of backups: room for those
+/// stays.
+inline constexpr std::size_t policies_of_a_tenant_max = 10;
+inline constexpr std::size_t policies_for_admins = 20;
 inline constexpr std::size_t targets_max = 100;
 inline constexpr std::size_t runs_max = 256;  // of all nodes together
 inline constexpr std::uint32_t runs_of_a_target_max = 4;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/errc.hpp"
+#include "messages/run_limit.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/text.hpp"
@@ -98,6 +99,9 @@ std::string of_policy(const reason& why, const std::string& cause) {
       return late_text("snapshot", why);
     case reason::RUN_CANCELLED:
       return "it was cancelled";
+    case reason::RUN_OVERDUE:
+      return "it was ended at its time limit of " + run_limit::text_of(first) +
+             "; see `help policy set` for --time-limit";
     case reason::LACKS_SECRETS:
       return "the cluster does not have the secrets of its target: `policy set " + name_of(why, 0) +
              " --secrets FILE`";

@@ -372,6 +372,8 @@ std::vector<std::pair<reason, std::string>> about_policies() {
       {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 3}, {"/b"}),
        "3 of its backups were deleted from /b, the newest of 1970-01-02 00:00:00Z"},
       {by(reason::RUN_CANCELLED), "it was cancelled"},
+      {make_reason(reason::RUN_OVERDUE, {5400}),
+       "it was ended at its time limit of 90m; see `help policy set` for --time-limit"},
       {by(reason::LACKS_SECRETS),
        "the cluster does not have the secrets of its target: `policy set nightly --secrets FILE`"},
       {by(reason::POLICY_PAUSED), "policy nightly is paused"},
