@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "messages/ids.hpp"
 
 namespace blixard {
@@ -33,7 +34,8 @@ namespace blixard {
 /// so is what a process writes.
 [[nodiscard]] inline bool can_be_copied(const pb::Vm& vm) noexcept {
   const auto& spec = vm.spec();
-  return disk_bytes_of(spec) != 0 && spec.qemu().disk_image().empty() && !vm.disks().empty() &&
+  return (disk_bytes_of(spec) != 0 || firmware_disk_of(vm) != nullptr) &&
+         spec.qemu().disk_image().empty() && !vm.disks().empty() &&
          spec.backend() != pb::BACKEND_PROCESS && vm.backend() != pb::BACKEND_PROCESS;
 }
 

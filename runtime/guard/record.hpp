@@ -85,6 +85,7 @@ struct launch_plan {
   std::uint64_t open_files = 0;       // soft limit of descriptors; 0: the guard's
   std::string lease;                  // path of the lease page
   std::string ready_text;             // on the console, when the guest is up; empty: not known
+  bool uefi = false;                  // qemu: its firmware says on the console what it boots
   /// How long an orderly stop may take that the guard sees to; 0: limits::vm_stop_timeout.
   std::uint64_t stop_timeout_ms = 0;
   /// qemu: argv has a monitor for the guard on descriptor guard_monitor_fd.
@@ -153,6 +154,9 @@ struct memory_state {
   friend bool operator==(const memory_state&, const memory_state&) = default;
 };
 
+/// Why UEFI starts no system, by what it prints (uefi_watch.hpp).
+enum class boot_trouble : std::uint8_t { none, loader_refused, no_loader };
+
 struct guard_state {
   guard_phase phase = guard_phase::starting;
   std::uint64_t guard_pid = 0;
@@ -163,6 +167,7 @@ struct guard_state {
   std::string cgroup;      // directory of its own cgroup, or empty
   std::string limits;      // which limits hold, for a person
   bool ready = false;      // launch_plan::ready_text has been on the console
+  boot_trouble trouble = boot_trouble::none;
   /// The guard itself was told to end (SIGTERM: the host shuts down) and stops the VM in good
   /// order. Stays true when it has exited: then nobody has asked for the VM's end, and it has not
   /// failed.

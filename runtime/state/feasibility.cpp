@@ -202,6 +202,9 @@ reason reason_of(const request& r, const node_usage& n, const objection& o) {
       return state_reason(r, *n.facts, o);
     case backend:
       return backend_reason(r, *n.facts);
+    case firmware:
+      return make_reason(reason::LACKS_FIRMWARE,
+                         {r.spec.firmware() == pb::FIRMWARE_SECURE ? 1U : 0U});
     case guest:
       return make_reason(reason::LACKS_GUEST, {}, {n.facts->guest_missing()});
     case cpu:
@@ -263,6 +266,7 @@ std::uint64_t effort(const objection& o) {
       return (o.need > o.total ? 5 : 3) * step + static_cast<std::uint64_t>(missing);
     }
     case cpu:
+    case firmware:
     case label:
       return 4 * step;
     case backend:

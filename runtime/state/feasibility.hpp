@@ -83,6 +83,7 @@ enum class objection_kind : std::uint8_t {
   unnamed,  // manual placement that names no node
   state,
   backend,
+  firmware,
   guest,  // there is nothing to boot
   cpu,    // the model that the VM names
   label,
@@ -91,9 +92,9 @@ enum class objection_kind : std::uint8_t {
   memory,
   disk,
   group,
-  port,  // another VM there has it
+  port,    // another VM there has it
   device,  // of the host: it has none, or another VM has it
-  away,  // the VM's disk is on another node
+  away,    // the VM's disk is on another node
 };
 
 /// One reason against a node.

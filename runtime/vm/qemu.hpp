@@ -32,6 +32,9 @@ struct qemu_disk {
   std::string id;    // of one that was attached
 };
 
+/// What QEMU calls the firmware disk (messages/firmware.hpp), all of it.
+inline constexpr const char* firmware_node = "firmware";
+
 /// What a VM's QEMU is to be. Paths are absolute or empty.
 struct qemu_request {
   std::string binary;
@@ -48,7 +51,9 @@ struct qemu_request {
   std::string append;      // "console=ttyS0" is put in front unless it names a console
   std::string disk_image;  // raw or qcow2, see disk_format
   std::string disk_format = "raw";
-  std::vector<qemu_disk> disks;  // beside that
+  std::vector<qemu_disk> disks;  // beside that; the firmware disk, too, which gets no device
+  std::string uefi_code;         // OVMF; empty: a BIOS
+  bool secure_boot = false;
   std::uint32_t free_ports = 0;  // for disks that come while it runs; a microvm has none
   qemu_devices devices;
   std::string seed;  // what a guest finds at its first boot (seed.hpp): a drive that it only reads

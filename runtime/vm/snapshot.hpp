@@ -69,7 +69,8 @@ class disk_snapshot {
     guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
   };
 
-  /// `places`: of facts.disks.
+  /// `places`: of the first of facts.disks. Those behind them are small, and are copied as files
+  /// while the guest stands still.
   disk_snapshot(std::vector<place> places, guest g);
   ~disk_snapshot();
   disk_snapshot(const disk_snapshot&) = delete;
@@ -105,6 +106,7 @@ class disk_snapshot {
   void settle();
   void look_at_guest();
   void take();
+  [[nodiscard]] tl::expected<void, error> copy_small_disks();
   void look();
   void fail(error why);
   void end();

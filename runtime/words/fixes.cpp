@@ -86,6 +86,8 @@ std::string fix_of(const obstacle& o) {
     case reason::LACKS_BACKEND:
       return "start " + o.node + " with --backend " +
              (name_of(o.why, 0) == backend_name(pb::BACKEND_AUTO) ? "qemu" : name_of(o.why, 0));
+    case reason::LACKS_FIRMWARE:
+      return "install the package ovmf on " + o.node + " and restart Blixard there";
     case reason::LACKS_GUEST:
       return "run `BLIXARD_GUEST_DIR=" + name_of(o.why, 0) + " blixard guest` on " + o.node +
              " or give the VM a --disk-image";

@@ -5,6 +5,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/words/devices.hpp"
 #include "runtime/words/events.hpp"
+#include "runtime/words/firmware.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/health.hpp"
 #include "runtime/words/keeping.hpp"
@@ -470,6 +471,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_disk(v, why);
   if (out.empty()) out = of_devices(why);
   if (out.empty()) out = of_node(v, why);
+  if (out.empty()) out = of_firmware(why);
   if (out.empty()) out = of_memory(v, why);
   if (out.empty()) out = of_keeping(v, why);
   if (out.empty()) out = of_policy(why, cause);
