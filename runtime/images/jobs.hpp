@@ -142,6 +142,11 @@ class jobs {
   void remove_backup(const job& j) const;
   void end_stopped_tasks();
 
+  // job_import.cpp
+  /// The uploads become the raw files of `image`, at the paths that are returned.
+  [[nodiscard]] tl::expected<std::vector<std::string>, error> take_foreign(
+      job& j, const std::vector<coming_file>& uploads, pb::Image& image) const;
+
   // job_restore.cpp
   class fetching;
   [[nodiscard]] tl::expected<pb::Image, error> fetch_backup(job& j) const;

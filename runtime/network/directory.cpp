@@ -1,5 +1,6 @@
 #include "runtime/network/directory.hpp"
 
+#include "messages/identity.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/guard/tap.hpp"
 #include "runtime/state/networks.hpp"
@@ -33,20 +34,21 @@ directory::directory(const picture& all, const host& here) {
       if (node_id{vm.node()} != here.self || !plan) continue;
       const auto& dns = network->second->dns();
       const bool is_first = &nic == &vm.nics(0);
-      seats_[vm::tap_name(nic.mac())] = {.offered = {.mac = nic.mac(),
-                                                     .address = *address,
-                                                     .subnet = plan->subnet(),
-                                                     .gateway = plan->gateway(),
-                                                     .mtu = here.mtu,
-                                                     .hostname = spec.name(),
-                                                     .address6 = address6 ? nic.address6() : "",
-                                                     .is_first = is_first},
-                                         .tenant = spec.tenant(),
-                                         .network = nic.network(),
-                                         .dns = {dns.begin(), dns.end()},
-                                         .address6 = address6};
+      seats_[vm::tap_name(made_mac_of(nic))] = {
+          .offered = {.mac = nic.mac(),
+                      .address = *address,
+                      .subnet = plan->subnet(),
+                      .gateway = plan->gateway(),
+                      .mtu = here.mtu,
+                      .hostname = spec.name(),
+                      .address6 = address6 ? nic.address6() : "",
+                      .is_first = is_first},
+          .tenant = spec.tenant(),
+          .network = nic.network(),
+          .dns = {dns.begin(), dns.end()},
+          .address6 = address6};
       if (address6 && !is_first)
-        seats_[vm::tap_name(nic.mac())].only6 = around(*address6, plan->subnet());
+        seats_[vm::tap_name(made_mac_of(nic))].only6 = around(*address6, plan->subnet());
     }
   });
 }

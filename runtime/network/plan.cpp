@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "messages/identity.hpp"
 #include "messages/vm_arrival.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/base/endpoint.hpp"
@@ -180,7 +181,7 @@ class planner {
   /// By which link the host's own localhost reaches it, as all addresses of the host do.
   void add_localhost_way(const pb::Vm& vm) {
     if (node_id{vm.node()} == here_.self)
-      out_.from_localhost.insert(vm::tap_name(vm.nics(0).mac()));
+      out_.from_localhost.insert(vm::tap_name(made_mac_of(vm.nics(0))));
     else if (const auto peer = peers_.find(node_id{vm.node()}); peer != peers_.end())
       out_.from_localhost.insert(peer->second.addresses != nullptr ? tunnel_link : overlay);
   }
@@ -189,7 +190,7 @@ class planner {
     const bool runs_here = node_id{vm.node()} == here_.self;
     // Of one that comes with its memory the link is there before it; what leads to it is not.
     const bool has_link = runs_here || comes_to(vm, here_.self);
-    if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(nic.mac()));
+    if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(made_mac_of(nic)));
     const auto direct = state::bridge_itself(nic.network());
     const auto network = networks_.find(nic.network());
     if (!direct && network == networks_.end()) return;
@@ -218,7 +219,7 @@ class planner {
 
   /// The VM has the link open, which therefore stays, and leads nowhere.
   void add_idle(const pb::Nic& nic) {
-    const auto tap = vm::tap_name(nic.mac());
+    const auto tap = vm::tap_name(made_mac_of(nic));
     out_.taps.insert(tap);
     add("1 " + tap, {.make = "link set dev " + tap + " down", .link = tap});
     add("2 " + tap, {.make = "address flush dev " + tap, .link = tap});
@@ -233,9 +234,10 @@ class planner {
   /// A bridge takes the lowest MTU and hardware address of its links: ours change neither. One that
   /// is not there may come.
   void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const vlan& lan) {
-    const auto tap = vm::tap_name(nic.mac());
+    const auto tap = vm::tap_name(made_mac_of(nic));
     on_bridges_[tap] = hex_of(nic.mac(), ":");
-    const auto set = set_tap(tap, vm) + " address " + hex_of("\xfe\xbb" + nic.mac().substr(2), ":");
+    const auto set =
+        set_tap(tap, vm) + " address " + hex_of("\xfe\xbb" + made_mac_of(nic).substr(2), ":");
     const auto known = here_.bridges.find(lan.behind);
     if (known == here_.bridges.end())
       return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
@@ -259,7 +261,7 @@ class planner {
   }
 
   void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network, bool runs_here) {
-    const auto tap = vm::tap_name(nic.mac());
+    const auto tap = vm::tap_name(made_mac_of(nic));
     const auto set = set_tap(tap, vm);
     const auto plan = state::address_plan::of(network);
     if (!plan) return;

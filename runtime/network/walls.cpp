@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "messages/identity.hpp"
 #include "messages/vm_health.hpp"
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/hash_text.hpp"
@@ -83,8 +84,8 @@ class wall_builder {
       for (const auto& nic : vm.nics()) {
         const auto address = address_of(vm, nic);
         if (address.empty()) continue;
-        out_.seats[address] = vm::tap_name(nic.mac());
-        if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(nic.mac()));
+        out_.seats[address] = vm::tap_name(made_mac_of(nic));
+        if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(made_mac_of(nic)));
         out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
         std::erase_if(others, [&](const pb::Rule* rule) {
           return state::is_target(*rule, vm, nic) && about_us.insert(rule->name()).second;

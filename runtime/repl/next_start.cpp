@@ -62,7 +62,10 @@ void add_next(const pb::Vm& vm, changes& to) {
          std::to_string(has.copy_lag_seconds()) + " s");
   pb::Vm then;
   *then.mutable_nics() = next.nics();
-  to.add(!next.nics().empty(), "address ", addresses_text(then), addresses_text(vm));
+  const bool has_other_macs = !next.nics().empty() && given_macs_text(then) != given_macs_text(vm);
+  to.add(!next.nics().empty() && (!has_other_macs || addresses_text(then) != addresses_text(vm)),
+         "address ", addresses_text(then), addresses_text(vm));
+  to.add(has_other_macs, "MAC address ", given_macs_text(then), given_macs_text(vm));
   const auto& boots = next.qemu();
   if (next.has_qemu()) {
     to.add(boots.kernel() != has.qemu().kernel(), "kernel ", boots.kernel(), has.qemu().kernel());

@@ -110,6 +110,7 @@ pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
   out.set_name(image.name());
   out.set_tenant(image.tenant());
   out.set_vm(image.vm());
+  out.set_foreign(image.has_foreign());
   return out;
 }
 
@@ -166,6 +167,7 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
     end_ = result_of(make_error(static_cast<errc>(job.error()), job.message(), job.hint()));
     return std::nullopt;
   }
+  notes_.assign(job.notes().begin(), job.notes().end());
   auto answer = std::make_shared<pb::Answer>();
   if (job.has_fetched())
     *answer->mutable_job() = job;

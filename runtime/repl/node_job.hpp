@@ -46,6 +46,8 @@ class node_job {
   [[nodiscard]] std::string what_goes_on() const;
   /// The image that came of it, as `image show` has it; of a restore the job; or why it failed.
   [[nodiscard]] const command_result& end() const noexcept { return end_; }
+  /// pb::Job.notes, of one that has ended.
+  [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
 
  private:
   [[nodiscard]] task::step ask(const pb::Query& q) const;
@@ -58,6 +60,7 @@ class node_job {
   node_id on_;
   int lost_ = 0;  // answers in a row
   command_result end_;
+  std::vector<std::string> notes_;
 };
 
 /// "uploads image web: 43 % of 2.1G".

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "runtime/base/hex.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/sha256.hpp"
@@ -58,6 +59,10 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   const bool insists =
       std::ranges::find(wanted.restored().insists(), pb::VmSpec::kNicsFieldNumber) !=
       wanted.restored().insists().end();
+  for (int n = 0; n < std::min(spec.nics_size(), is.spec().nics_size()); ++n)
+    if (const auto& mac = spec.nics(n).mac(); mac != is.spec().nics(n).mac())
+      lost.add("MAC address " + hex_of(mac, ":"));
+  if (spec.uuid() != is.spec().uuid()) lost.add("UUID");
   std::string out;
   if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
   some_names moved;

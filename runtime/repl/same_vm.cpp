@@ -46,6 +46,13 @@ bool same_networks(const vm_spec& asked, const vm_spec& there) {
          std::all_of(asked.nics().begin(), asked.nics().end(), is_there);
 }
 
+bool has_macs(const vm_spec& asked, const vm_spec& there) {
+  return std::ranges::all_of(asked.nics(), [&](const pb::NicSpec& nic) {
+    return nic.mac().empty() ||
+           std::ranges::find(there.nics(), nic.mac(), &pb::NicSpec::mac) != there.nics().end();
+  });
+}
+
 struct row {
   std::string_view flag;
   bool (*is_same)(const vm_spec& asked, const vm_spec& there);
@@ -171,6 +178,8 @@ constexpr std::array rows{
     row{"--publish",
         [](const vm_spec& a, const vm_spec& t) { return has_all(t.publish(), a.publish()); }},
     row{"--network", same_networks},
+    row{"--mac", has_macs},
+    row{"--uuid", [](const vm_spec& a, const vm_spec& t) { return is_so(a.uuid(), t.uuid()); }},
     row{"--hostname",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.first_boot().hostname(), t.first_boot().hostname());

@@ -24,11 +24,13 @@ constexpr std::uint32_t try_again_ms = 1000;
 constexpr int tries_max = 30;
 constexpr std::uint64_t block_bytes = 512;  // of st_blocks
 
-std::uint64_t id_of(const std::string& path, const struct stat& info) {
+/// `offset`: of the part that is sent; several may be sent of one file.
+std::uint64_t id_of(const std::string& path, const struct stat& info, std::uint64_t offset) {
   const auto whole = std::filesystem::absolute(path).lexically_normal().string();
   return hash_text(whole + '\0' + std::to_string(info.st_size) + '\0' +
                    std::to_string(info.st_mtim.tv_sec) + '.' +
-                   std::to_string(info.st_mtim.tv_nsec));
+                   std::to_string(info.st_mtim.tv_nsec)) +
+         offset;
 }
 
 void rename_in(std::string& text, const std::string& what, const std::string& to) {
@@ -38,6 +40,13 @@ void rename_in(std::string& text, const std::string& what, const std::string& to
 
 }  // namespace
 
+tl::expected<void, error> upload::open(std::uint64_t offset, std::uint64_t bytes) {
+  is_part_ = true;
+  offset_ = offset;
+  size_ = bytes;
+  return open();
+}
+
 tl::expected<void, error> upload::open() {
   const auto path = expand_home(path_, home_directory());
   file_ = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
@@ -45,12 +54,14 @@ tl::expected<void, error> upload::open() {
   if (!file_ || ::fstat(file_.get(), &info) != 0)
     return tl::unexpected(make_error(errno == ENOENT ? errc::not_found : errc::invalid_argument,
                                      path + ": " + system_text()));
-  if (!S_ISREG(info.st_mode) || info.st_size == 0)
+  const bool is_device = is_part_ && S_ISBLK(info.st_mode);
+  if (!is_device && (!S_ISREG(info.st_mode) || info.st_size == 0))
     return tl::unexpected(
         make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
-  size_ = static_cast<std::uint64_t>(info.st_size);
+  if (!is_part_) size_ = static_cast<std::uint64_t>(info.st_size);
   takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * block_bytes);
-  id_ = id_of(path, info);
+  // Nothing says when a device was written to: what an earlier try has sent may be old.
+  id_ = is_device ? random_bits() : id_of(path, info, offset_);
   return {};
 }
 
@@ -119,7 +130,8 @@ std::optional<task::step> upload::on_reply(const reply& r) {
 bool upload::is_changed() const {
   struct stat info {};
   return ::fstat(file_.get(), &info) != 0 ||
-         id_of(expand_home(path_, home_directory()), info) != id_;
+         (S_ISREG(info.st_mode) &&
+          id_of(expand_home(path_, home_directory()), info, offset_) != id_);
 }
 
 request upload::piece_with(std::string data) {
@@ -153,7 +165,8 @@ task::step upload::send_more() {
   task::step out{.what = task::step::kind::send};
   while (under_way_ < under_way_max && *sent_ < size_) {
     std::string data(std::min<std::uint64_t>(piece_bytes, size_ - *sent_), '\0');
-    const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(*sent_));
+    const auto n =
+        ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
     if (n <= 0)
       return finish_with(
           make_error(errc::invalid_argument,

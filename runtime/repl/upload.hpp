@@ -24,6 +24,8 @@ class upload {
 
   /// Errors: not_found, invalid_argument.
   [[nodiscard]] tl::expected<void, error> open();
+  /// Instead: `bytes` of the file or block device, from `offset` on. Errors: as above.
+  [[nodiscard]] tl::expected<void, error> open(std::uint64_t offset, std::uint64_t bytes);
   /// Instead: it is the next disk of that archive, and has so many bytes. It is sent as it comes,
   /// and only its last piece can be sent again.
   void open(archive_reader& from, std::uint64_t bytes);
@@ -55,6 +57,8 @@ class upload {
   std::uint64_t taken_ = 0;            // up to its end
   bool awaits_archive_ = false;
   std::uint64_t id_ = 0;
+  std::uint64_t offset_ = 0;  // in the file, of what is sent
+  bool is_part_ = false;
   std::uint64_t size_ = 0;
   std::uint64_t takes_ = 0;  // of these, without holes
   node_id on_;

@@ -23,9 +23,10 @@ namespace {
 
 using namespace build;
 
-/// What `backup restore` calls the disks of a backup: "backup-" and 16 digits.
+/// What `backup restore` calls the disks of a backup: "backup-" and 16 digits; `vm import`
+/// likewise.
 bool is_of_backup(std::string_view image) {
-  constexpr std::string_view begin = "backup-";
+  const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
   return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
          image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
 }
@@ -40,7 +41,11 @@ pb::VmSpec template_of(pb::Vm vm) {
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_publish();
-  for (auto& nic : *out.mutable_nics()) nic.clear_address();
+  for (auto& nic : *out.mutable_nics()) {
+    nic.clear_address();
+    nic.clear_mac();
+  }
+  out.clear_uuid();
   if (out.has_first_boot()) out.mutable_first_boot()->clear_hostname();
   if (out.has_qemu()) {
     out.mutable_qemu()->clear_disk_image();
@@ -81,6 +86,7 @@ constexpr std::uint32_t newer_flags_level = 2;
 
 /// Members of earlier releases would leave out what it asks for, without a word.
 bool has_newer_flags(const invocation& i) {
+  if (i.has("--mac") || i.has("--uuid")) return true;
   return std::ranges::any_of(i.flags, [](const auto& flag) {
     return flag.first == "--after" || flag.first == "--spread" || flag.first == "--cpu" ||
            flag.first == "--on-host-stop" || flag.first.starts_with("--health");
@@ -163,11 +169,14 @@ class vm_creation final : public procedure {
           "give this VM its own file with --disk-image FILE, or an image with "
           "--image IMAGE"));
     if (is_of_backup(other.spec().image()) && !has_beginning)
-      return finish_with(make_error(errc::invalid_argument,
-                                    "--like: VM " + other.spec().name() +
-                                        " was restored from a backup, which contains its data and "
-                                        "cannot be an image for other VMs",
-                                    "choose an image for this VM with --image IMAGE"));
+      return finish_with(make_error(
+          errc::invalid_argument,
+          "--like: VM " + other.spec().name() +
+              (other.spec().image().starts_with("import-") ? " was imported from a source"
+                                                           : " was restored from a backup") +
+              ", which contains its data and "
+              "cannot be an image for other VMs",
+          "choose an image for this VM with --image IMAGE"));
     const auto spec = spec_for(inv_, template_of(other));
     if (!spec) return finish_with(spec.error());
     if (spec->image().empty()) return ask_for(*spec, now);

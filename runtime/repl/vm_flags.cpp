@@ -131,6 +131,8 @@ constexpr std::array all_flags{
               .repeated = true},
     on_network,
     with_address,
+    with_mac,
+    with_uuid,
     publish,
     flag_spec{.name = "--hostname",
               .value = "NAME",
@@ -177,6 +179,7 @@ constexpr std::array changing_flags{
     flag_spec{.name = "--no-ports", .help = "remove all its forwarded ports"},
     as_created("--network"),
     as_created("--ip"),
+    as_created("--mac"),
     as_created("--publish"),
     flag_spec{.name = "--no-publish",
               .value = "HOST",
@@ -527,8 +530,11 @@ checked fill_ports(const invocation& i, pb::VmSpec& spec, spec_of what) {
     return refuse("--port is for the qemu backend", "a process listens on the host's ports itself");
   // Whose address each is shows where the VM's networks are known.
   if (what == spec_of::change && !i.has("--network"))
-    for (std::size_t n = 0; n < i.values("--ip").size(); ++n) spec.add_nics();
-  return add_ports(i, spec).and_then([&] { return add_networks(i, spec); });
+    for (auto n = std::max(i.values("--ip").size(), i.values("--mac").size()); n > 0; --n)
+      spec.add_nics();
+  return add_ports(i, spec).and_then([&] { return add_networks(i, spec); }).and_then([&] {
+    return add_identity(i, spec);
+  });
 }
 
 }  // namespace

@@ -1,7 +1,9 @@
 #include "runtime/repl/vm_network.hpp"
 
+#include "messages/identity.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/ipv4.hpp"
+#include "runtime/base/machine_ids.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 
@@ -59,6 +61,29 @@ checked build::add_networks(const invocation& i, pb::VmSpec& spec) {
     spec.mutable_nics(static_cast<int>(n))->set_address(addresses[n]);
   }
   return add_published(i, spec);
+}
+
+checked build::add_identity(const invocation& i, pb::VmSpec& spec) {
+  const auto macs = i.values("--mac");
+  if ((!macs.empty() || i.has("--uuid")) && spec.backend() == pb::BACKEND_PROCESS)
+    return refuse("--mac and --uuid are for the qemu backend", "a process has no machine");
+  if (spec.nics().empty() && !macs.empty()) spec.add_nics();
+  if (macs.size() > static_cast<std::size_t>(spec.nics_size()))
+    return refuse("--mac is given more often than --network", "a VM has one card on each network");
+  for (std::size_t n = 0; n < macs.size(); ++n) {
+    const auto mac = mac_in(macs[n]);
+    if (const auto why = why_no_mac(mac); !why.empty())
+      return refuse("--mac: " + build::quoted(macs[n]) + " " + std::string{why},
+                    "such as 52:54:00:12:34:56");
+    spec.mutable_nics(static_cast<int>(n))->set_mac(mac);
+  }
+  if (const auto text = i.value("--uuid")) {
+    spec.set_uuid(uuid_in(*text));
+    if (!is_machine_uuid(spec.uuid()))
+      return refuse("--uuid: " + build::quoted(*text) + " is not the UUID of a machine",
+                    "such as 4c4c4544-0042-3510-8054-b7c04f4e3432");
+  }
+  return {};
 }
 
 checked build::fill_unpublished(const invocation& i, pb::VmSpec& gone) {
@@ -119,6 +144,16 @@ std::string addresses6_text(const pb::Vm& vm) {
   for (const auto& nic : vm.nics())
     if (!nic.address6().empty()) out += (out.empty() ? "" : ", ") + nic.address6();
   return out;
+}
+
+std::string given_macs_text(const pb::Vm& vm) {
+  std::string out;
+  bool was_given = false;
+  for (const auto& nic : vm.nics()) {
+    out += (out.empty() ? "" : ", ") + hex_of(nic.mac(), ":");
+    was_given = was_given || !nic.made_mac().empty();
+  }
+  return was_given ? out : std::string{};
 }
 
 std::string published_text(const pb::VmSpec& spec) {

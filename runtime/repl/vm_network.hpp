@@ -19,6 +19,14 @@ inline constexpr flag_spec with_address{.name = "--ip",
                                         .value = "ADDRESS",
                                         .help = "its address on that network [the next free one]",
                                         .repeated = true};
+inline constexpr flag_spec with_mac{.name = "--mac",
+                                    .value = "ADDRESS",
+                                    .help = "its MAC address on that network [one of the cluster]",
+                                    .repeated = true};
+inline constexpr flag_spec with_uuid{
+    .name = "--uuid",
+    .value = "UUID",
+    .help = "the machine's UUID, as its guest sees it [a new one]"};
 inline constexpr flag_spec publish{
     .name = "--publish",
     .value = "HOST:GUEST",
@@ -32,6 +40,8 @@ inline constexpr flag_spec reach{.name = "--reach",
 
 namespace build {
 [[nodiscard]] checked add_networks(const invocation& i, pb::VmSpec& spec);
+/// --mac, in the order of the networks, and --uuid.
+[[nodiscard]] checked add_identity(const invocation& i, pb::VmSpec& spec);
 /// --no-publish: the ports, by their number on the nodes.
 [[nodiscard]] checked fill_unpublished(const invocation& i, pb::VmSpec& gone);
 /// What --reach asks.
@@ -41,6 +51,8 @@ namespace build {
 /// "10.77.0.5", or "10.77.0.5, 10.88.0.5 (shop)".
 [[nodiscard]] std::string addresses_text(const pb::Vm& vm);
 [[nodiscard]] std::string addresses6_text(const pb::Vm& vm);
+/// Of all its cards, where one was given; else empty.
+[[nodiscard]] std::string given_macs_text(const pb::Vm& vm);
 [[nodiscard]] std::string published_text(const pb::VmSpec& spec);
 [[nodiscard]] json nics_json(const pb::Vm& vm);
 [[nodiscard]] json published_json(const pb::VmSpec& spec);

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "messages/doubt.hpp"
+#include "messages/identity.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
 #include "messages/vm_suspension.hpp"
@@ -374,6 +375,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("first boot", first_boot_text(spec));
   f.add("address", addresses_text(vm));
   f.add("ipv6", addresses6_text(vm));
+  f.add("mac", given_macs_text(vm));
   f.add("ports", ports_text(spec.ports()));
   f.add("published", published_text(spec));
   f.add("labels", labels_text(spec.labels()));
@@ -390,7 +392,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
     f.add("given up by", "node " + names.of(vm.gave_up()) + "; may run there again after " +
                              format_utc(vm.retry_ms()));
   f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
-  f.add("uuid", uuid_text(vm.uuid()));
+  f.add("uuid", guest_uuid(spec, uuid_text(vm.uuid())));
   auto out = f.str() + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   out += last_day_text(vm.figures());
@@ -444,7 +446,7 @@ json vm_json(const pb::Vm& vm) {
       {"gave_up", json(std::vector(vm.gave_up().begin(), vm.gave_up().end()))},
       {"retry_ms", vm.retry_ms()},
       {"events", events_json(vm.events())},
-      {"uuid", uuid_text(vm.uuid())},
+      {"uuid", guest_uuid(vm.spec(), uuid_text(vm.uuid()))},
       {"ports", ports_json(spec.ports())},
       {"image", image_json(spec.qemu())},
       {"command", json(std::vector(argv.begin(), argv.end()))},

@@ -24,8 +24,12 @@ class address_book {
   [[nodiscard]] const taken& addresses(std::string_view network) const;
   /// How many VMs are on it, also on one whose addresses others give.
   [[nodiscard]] std::uint64_t vms_on(std::string_view network) const;
-  /// Whether a VM has it on a network whose addresses others give; else it is made of its address.
+  /// Whether a VM has it and it is not made of the VM's address.
   [[nodiscard]] bool has_mac(const std::string& mac) const { return macs_.contains(mac); }
+  /// Which one. No VM: none.
+  [[nodiscard]] vm_id with_mac(const std::string& mac) const;
+  /// By pb::VmSpec.uuid.
+  [[nodiscard]] vm_id with_given_uuid(const std::string& uuid) const;
   /// Who publishes it; no VM: nobody.
   [[nodiscard]] vm_id publisher_of(const pb::PublishedPort& port) const;
 
@@ -37,6 +41,7 @@ class address_book {
   std::map<std::string, std::uint64_t, std::less<>> vms_;
   std::map<std::uint32_t, vm_id> ports_;
   std::map<std::string, vm_id> macs_;
+  std::map<std::string, vm_id> uuids_;
 };
 
 }  // namespace blixard::state

@@ -7,9 +7,11 @@
 #include <utility>
 
 #include "messages/generation.hpp"
+#include "messages/identity.hpp"
 #include "runtime/base/endpoint.hpp"
 #include "runtime/base/ipv6.hpp"
 #include "runtime/base/names.hpp"
+#include "runtime/state/identity.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/spec.hpp"
@@ -345,7 +347,9 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   if (std::ranges::any_of(vm_.nics(), [&](const pb::Nic& n) { return n.network() == name; }))
     return no(errc::invalid_argument, "the VM would be twice on " + network_label(name));
   if (const auto* nic = kept(name, wanted.address())) {
-    *vm_.add_nics() = *nic;
+    auto& same = *vm_.add_nics() = *nic;
+    same.set_mac(made_mac_of(*nic));  // until give_identity
+    same.clear_made_mac();
     return true;
   }
   auto& nic = *vm_.add_nics();
@@ -540,7 +544,7 @@ std::string mac_of(ipv4 address) {
 bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
   const auto& spec = vm.spec();
   if (spec.backend() == pb::BACKEND_PROCESS) {
-    if (spec.nics().empty() && spec.publish().empty()) return true;
+    if (spec.nics().empty() && spec.publish().empty()) return give_identity(w, vm, answer);
     refuse(answer, errc::invalid_argument,
            "a process has the network of its host, and no address of its own");
     return false;
@@ -551,18 +555,26 @@ bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
     return false;
   }
   nic_maker make{w, vm, answer};
-  if (spec.nics().empty()) return make.add({}) && make.may_publish();
+  if (spec.nics().empty())
+    return make.add({}) && make.may_publish() && give_identity(w, vm, answer);
   const auto wanted = sorted_out(w, spec.nics());
   return std::ranges::all_of(wanted, [&](const auto& nic) { return make.add(nic); }) &&
-         make.may_publish();
+         make.may_publish() && give_identity(w, vm, answer);
 }
 
 bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spec,
                      pb::Answer& answer) {
   if (std::ranges::find(request.fields(), spec_field_of_nics) != request.fields().end())
     return true;
-  for (const auto& given : request.spec().nics()) {
+  for (int place = 0; const auto& given : request.spec().nics()) {
     if (spec.nics().empty()) spec.add_nics();
+    if (!given.mac().empty() && place >= spec.nics_size()) {
+      refuse(answer, errc::invalid_argument, "--mac is given more often than the VM has networks");
+      return false;
+    }
+    if (!given.mac().empty()) spec.mutable_nics(place)->set_mac(given.mac());
+    ++place;
+    if (!given.mac().empty() && given.address().empty()) continue;
     const auto address = parse_ipv4(given.address());
     const auto nic = std::ranges::find_if(*spec.mutable_nics(), [&](const pb::NicSpec& n) {
       const auto network = find(w.tables, n.network());

@@ -95,7 +95,8 @@ void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
 
 void begin_job(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
   const auto& wanted = request.task();
-  if (wanted.kind() < pb::Task::IMAGE || wanted.kind() > pb::Task::BACKUP_TEST)
+  const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
+  if (!is_job && wanted.kind() != pb::Task::IMPORT)
     return refuse(answer, errc::invalid_argument, "this kind of task is no job of a node");
   if (why_gone(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() != reason::NOTHING)
     return refuse(answer, errc::conflict,

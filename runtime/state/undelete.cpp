@@ -200,7 +200,13 @@ bool undeletion::take_addresses() {
   if (spec().publish_size() != before.spec().publish_size()) without.add_names("--publish");
   const auto address = [](const pb::Nic& nic) { return nic.address(); };
   const bool same = std::ranges::equal(before.nics(), vm_.nics(), {}, address, address);
-  if (same) *vm_.mutable_spec()->mutable_nics() = before.spec().nics();
+  const auto given = [](const pb::VmSpec& s) {
+    return std::ranges::count_if(s.nics(), [](const auto& nic) { return !nic.mac().empty(); });
+  };
+  const bool has_macs = given(spec()) == given(before.spec());
+  if (!has_macs) without.add_names("--mac");
+  if (spec().uuid() != before.spec().uuid()) without.add_names("--uuid");
+  if (same && has_macs) *vm_.mutable_spec()->mutable_nics() = before.spec().nics();
   if (!same && !before.nics().empty()) without.add_names("--ip");
   if (!before.next().nics().empty()) without.add_names("--network");
   if (!without.names().empty()) note(vm_, now(), std::move(without));

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "runtime/state/health.hpp"
+#include "runtime/state/identity.hpp"
 #include "runtime/state/level.hpp"
 
 namespace blixard::state {
@@ -191,6 +192,7 @@ spec changed(const spec& before, const pb::VmSet& request, std::uint32_t level) 
   put(*to.mutable_labels(), from.labels(), same_key);
   put(*to.mutable_ports(), from.ports(), same_host);
   if (level >= set_all_level) change_the_rest(to, request);
+  if (level >= identity_level && anew(spec::kNicsFieldNumber)) carry_macs(before, to);
   return to;
 }
 

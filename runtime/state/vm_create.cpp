@@ -7,6 +7,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/feasibility.hpp"
+#include "runtime/state/identity.hpp"
 #include "runtime/state/images.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/networks.hpp"
@@ -79,6 +80,7 @@ void returning_vm::leave_to_others(pb::VmSpec& spec) const {
   const auto drop = [](auto& list, auto&& is_taken) {
     list.erase(std::remove_if(list.begin(), list.end(), is_taken), list.end());
   };
+  leave_identity_to_others(*this, spec);
   if (!insists_on(pb::VmSpec::kPublishFieldNumber))
     drop(*spec.mutable_publish(), [&](const pb::PublishedPort& port) {
       return static_cast<bool>(vms_and_nodes.by<address_book>().publisher_of(port));
@@ -100,7 +102,7 @@ void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
   for (auto& nic : *vm.mutable_nics()) {
     const auto* had = nic_on(nic.network());
     const bool is_lan = nic.address().empty() && had != nullptr && had->address().empty();
-    if (is_lan && had->mac().size() == nic.mac().size() &&
+    if (is_lan && nic.made_mac().empty() && had->mac().size() == nic.mac().size() &&
         !vms_and_nodes.by<address_book>().has_mac(had->mac()))
       nic.set_mac(had->mac());
   }
@@ -110,8 +112,8 @@ void returning_vm::take_hardware_addresses(pb::Vm& vm) const {
 bool returning_vm::is_same_machine(std::string_view tenant) const {
   const auto& id = had_.uuid();
   if (id.size() != uuid_bytes || vms_and_nodes.by<disk_index>().with_machine(id) ||
-      vms_and_nodes.owner_of(id) || vms_and_nodes.loose_disk_of(id) != nullptr ||
-      deleted_with_files(tables, id) != nullptr)
+      vms_and_nodes.by<address_book>().with_given_uuid(id) || vms_and_nodes.owner_of(id) ||
+      vms_and_nodes.loose_disk_of(id) != nullptr || deleted_with_files(tables, id) != nullptr)
     return false;
   bool is_anothers = false;
   vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {

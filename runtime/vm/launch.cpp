@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "messages/cluster.pb.h"
+#include "messages/identity.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_next.hpp"
@@ -199,7 +200,7 @@ tl::expected<void, error> add_ports(qemu_request& r, const pb::VmSpec& spec) {
 /// cluster. A bridge has one of its own.
 void add_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
   for (const auto& nic : vm.nics()) {
-    plan.taps.push_back(tap_name(nic.mac()));
+    plan.taps.push_back(tap_name(made_mac_of(nic)));
     r.links.push_back({hex_of(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
   }
   if (!r.links.empty()) r.ports.clear();  // the node forwards them
@@ -413,7 +414,7 @@ tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_co
   plan.set_index = plan.started_index = vm.set_index();
   plan.placed = vm.placed_index();
   plan.name = vm.spec().name();
-  plan.uuid = context.uuid;
+  plan.uuid = guest_uuid(vm.spec(), context.uuid);
   plan.stop_timeout_ms = vm.spec().stop_timeout_seconds() * 1000ULL;
   plan.lease = context.lease;
   plan.open_files = context.open_files;

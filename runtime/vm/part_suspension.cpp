@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/cluster.pb.h"
+#include "messages/identity.hpp"
 #include "messages/vm_suspension.hpp"
 #include "runtime/guard/console.hpp"
 #include "runtime/vm/last_run.hpp"
@@ -36,7 +37,8 @@ void vm_suspension::look() {
 std::string vm_suspension::why_unusable() const {
   if (!*file_) return file_->error().message;
   const memory_header& saved = **file_;
-  if (saved.machine.uuid != vm_.files.uuid) return "the file of its memory is another VM's";
+  if (saved.machine.uuid != guest_uuid(vm_.wanted->spec(), vm_.files.uuid))
+    return "the file of its memory is another VM's";
   if (!goes_on_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
     return "the file of its memory is of an earlier run";
   return is_refused() ? refusal_ : std::string{};

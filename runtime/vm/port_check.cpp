@@ -12,6 +12,7 @@
 #include <charconv>
 #include <thread>
 
+#include "messages/identity.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/tap.hpp"
 #include "runtime/vm/qemu.hpp"
@@ -54,7 +55,7 @@ tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_p
     return tl::unexpected(words::make_reason(pb::Why::NO_GUEST));
   for (const auto& nic : vm.nics()) {
     const auto address = parse_ipv4(nic.address());
-    const auto link = tap_name(nic.mac());
+    const auto link = tap_name(made_mac_of(nic));
     if (address && std::ranges::find(plan.taps, link) != plan.taps.end())
       return way_to_port{*address, port, link};
   }

@@ -36,6 +36,8 @@ std::string title_of(const voice& v, const pb::Task& task) {
       return "backup of " + subject;
     case pb::Task::RESTORE:
       return "restore of " + subject;
+    case pb::Task::IMPORT:
+      return "import of " + subject;
     case pb::Task::BACKUP_TEST:
       return "test of the backup of " + subject;
     case pb::Task::CLUSTER_BACKUP:
