@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 
 TARGET = "<= 1.2"
 BOOT_SECONDS = 600
-FILLS = "mount -o remount,size=90% /tmp; yes 0123456789abcdef | head -c {}m >/tmp/fill; echo filled\n"
+# In large blocks: an emulated guest needs seconds for a MiB that it writes line by line.
+FILLS = """mount -o remount,size=90% /tmp; dd if=/dev/urandom of=/tmp/seed bs=64k count=16
+for i in $(seq {}); do echo /tmp/seed; done | xargs cat >/tmp/fill && echo filled
+"""
 Times = tuple[float, float]  # of the whole move and of standing still, in seconds
 
 
