@@ -55,6 +55,11 @@ constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
 constexpr std::string_view q35_prefix = "pc-q35-";
 constexpr std::size_t types_max = 24;  // eight years of QEMU
 constexpr std::string_view bits_option = ",phys-bits=";
+/// The models that QEMU emulates whole are older than RDRAND: a guest would wait for entropy. And
+/// they are Intel's: a guest would guard against Meltdown, which no emulation has, and its system
+/// calls would take five times as long. So they say of themselves what QEMU's `max` does.
+constexpr std::string_view when_emulated =
+    ",rdrand=on,vendor=AuthenticAMD,family=15,model=107,stepping=1";
 
 /// Of "pc-q35-7.2". Nothing: it is another machine, or a distribution's own version.
 std::optional<std::pair<unsigned, unsigned>> q35_version(std::string_view name) {
@@ -132,8 +137,7 @@ unsigned choose_machine(const pb::Vm& vm, const qemu_offer& offer, qemu_request&
   const auto bits = std::min(machine.address_bits(), offer.address_bits);
   // Without `enforce` QEMU leaves out what the host lacks, and the model is another one.
   r.cpu = escape_option(machine.cpu()) + ",enforce";
-  // The models that QEMU emulates whole are older than RDRAND: a guest would wait for entropy.
-  if (r.accelerator == "tcg") r.cpu += ",rdrand=on";
+  if (r.accelerator == "tcg") r.cpu += when_emulated;
   r.cpu += std::string{bits_option} + std::to_string(bits);
   return bits;
 }

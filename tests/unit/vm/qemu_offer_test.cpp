@@ -46,7 +46,9 @@ TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
   qemu_request r;
   r.accelerator = "tcg";
   (void)choose_machine(vm, {{"Westmere-v1"}, {}, "Intel", 40}, r);
-  EXPECT_EQ(r.cpu, "Westmere-v1,enforce,rdrand=on,phys-bits=40");
+  EXPECT_EQ(r.cpu,
+            "Westmere-v1,enforce,rdrand=on,vendor=AuthenticAMD,family=15,model=107,stepping=1,"
+            "phys-bits=40");
 }
 
 TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_again) {
