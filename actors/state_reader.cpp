@@ -409,7 +409,7 @@ void state_reader::explain(const origin& from, const pb::Query& q, const frame_p
     answer(from, no_vm(wanted.tenant(), wanted.name()));
     return;
   }
-  if (state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
+  if (vm->has_move() || state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
     pb::Answer a;  // asked now and then: nobody keeps it
     machine_.answer(q, a);
     if (a.has_decision())

@@ -60,9 +60,11 @@ enum class bug : std::uint8_t {
   lease_beside_strangers,   // a node asks for a lease while what another one may run still lives
                             // here
   stay_keeps_its_number,  // a VM that comes back to a node is taken for the run that it left there
-  placed_by_id,      // VMs that wait are placed in the order of their ids, whatever matters most
-  room_given_twice,  // who is placed in a forecast takes no room there
-  drain_ends_early,  // a drain is done when its node is empty, whether or not what left it runs
+  placed_by_id,         // VMs that wait are placed in the order of their ids, whatever matters most
+  room_given_twice,     // who is placed in a forecast takes no room there
+  drain_ends_early,     // a drain is done when its node is empty, whether or not what left it runs
+  drain_without_bound,  // a drain moves all VMs at once
+  drain_asks_once,      // a leader does not ask again for the move of a VM
   // Snapshots on their way
   chunk_of_another,    // a chunk of another snapshot is put into the one that is being received
   chunk_behind_a_gap,  // a chunk is appended to what is there, wherever it belongs

@@ -6,6 +6,7 @@
 
 #include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
+#include "runtime/base/planted.hpp"
 #include "runtime/state/drains.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/machine.hpp"
@@ -16,7 +17,8 @@ namespace {
 using shared_vm = std::shared_ptr<const pb::Vm>;
 
 constexpr std::uint64_t ask_again_ns = 2'000'000'000;
-/// What has not come of a request by then was refused.
+/// What has not come of a request by then was refused, as a rule. If it was only slow, the state
+/// refuses those that would be too many.
 constexpr std::uint64_t answered_ns = 300'000'000;
 /// What does not come up elsewhere holds up the others no longer.
 constexpr std::int64_t arrives_ms = 600'000;
@@ -47,6 +49,7 @@ pb::VmMove move_for(const state::inventory& in, const pb::Node& node, const pb::
   out.set_tenant(vm.spec().tenant());
   out.set_name(vm.spec().name());
   out.set_else_cold(in.level >= state::live_moves_level);
+  if (in.level >= state::drains_level) out.set_for_node(node.id());
   if (node.returning()) {
     if (state::why_not_back(in, vm, node_id{node.id()}).code() == pb::Why::NOTHING)
       out.set_to(node.id());
@@ -66,7 +69,9 @@ bool has_moves_to_make(const state::node_usage& n) {
 }  // namespace
 
 void drain_requests::forget_arrivals(const tick& t) {
-  std::erase_if(asked_, [&](const auto& asked) { return t.now_ns - asked.second >= ask_again_ns; });
+  std::erase_if(asked_, [&](const auto& asked) {
+    return t.now_ns - asked.second >= ask_again_ns && !planted(bug::drain_asks_once);
+  });
   std::erase_if(departures_, [&](const auto& each) {
     const auto& [id, left] = each;
     const auto vm = t.m.vm(id);

@@ -36,6 +36,10 @@ constexpr std::array what_if_flags{
               .value = "SIZES",
               .help = "a node joins first: vcpus=N,memory=SIZE; also disk=SIZE, zone=Z, label=K=V",
               .repeated = true},
+    flag_spec{.name = "--back",
+              .value = "NODE",
+              .help = "instead: this node gets back its VMs, as by `node undrain NODE --back`",
+              .kind = completes::node},
     stale};
 
 // ---------------------------------------------------------------- the question
@@ -106,9 +110,14 @@ result cluster_plan(const invocation& i, const request_context& c) {
     return fill_nodes(i, "--fail", *what.mutable_fail());
   });
   if (!ok) return tl::unexpected(ok.error());
+  if (const auto text = i.value("--back")) {
+    const auto node = node_number(*text);
+    if (!node) return at_flag("--back", node.error());
+    what.set_back(*node);
+  }
   if (what.ByteSizeLong() == 0)
     return refuse(
-        "cluster plan needs --fail, --drain or --add",
+        "cluster plan needs --fail, --drain, --add or --back",
         "such as `cluster plan --fail 2`; `cluster status` says whether one host may fail");
   return ask(query, i, c);
 }

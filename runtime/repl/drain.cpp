@@ -51,19 +51,6 @@ bool is_failing(const pb::Vm& vm) {
   return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
 }
 
-/// The VMs that cannot move live, by the reason.
-std::string cold_moves_in(const command_result& forecast) {
-  if (!forecast.ok()) return {};
-  std::map<std::string, some_names> by_reason;
-  for (const auto& fate : forecast.answer->forecast().vms())
-    if (fate.what() == pb::Fate::MOVES && !fate.live() && !fate.note().empty())
-      by_reason[printable(fate.note())].add(shown_name(fate.tenant(), fate.name()));
-  std::string out;
-  for (const auto& [why, names] : by_reason)
-    out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
-  return out;
-}
-
 /// A stopped VM has room only where its disk is not, and nothing else is on its way.
 bool is_stuck_by_copies(const pb::Task& task) {
   const auto has_no_room = [](const pb::Why& w) {
@@ -144,7 +131,10 @@ class departure {
 class drain final : public procedure {
  public:
   drain(const procedure_plan& plan, bool waits_for_copies)
-      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), waits_for_copies_(waits_for_copies) {}
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        is_impatient_(plan.who == asker::program),
+        waits_for_copies_(waits_for_copies) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
@@ -153,7 +143,9 @@ class drain final : public procedure {
     if (const auto text = inv_.value("--settle")) settle_ms_ = parse_duration_ms(*text).value_or(0);
     const auto usual_ms =
         std::min<std::uint64_t>(patience_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
-    until_ = deadline(now, std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
+    until_ =
+        deadline(now, is_impatient_ ? timeout_ms_
+                                    : std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
     return send(parse_command(std::vector<std::string>{"cluster", "status"}), now);
   }
 
@@ -383,10 +375,12 @@ class drain final : public procedure {
     return static_cast<std::uint32_t>(vm.disks(0).copies_size()) > vm.spec().copies();
   }
 
-  /// Copies are made and dropped while their VM runs. Without another node that could have one the
-  /// others have to be enough.
+  /// Copies are made and dropped while their VM runs or is paused. Without another node that could
+  /// have one the others have to be enough.
   [[nodiscard]] bool copy_can_go(const pb::Vm& vm) const {
-    if (vm.desired() == pb::DESIRED_STOPPED) return false;
+    const bool stays_down =
+        vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
+    if (vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension() || stays_down) return false;
     const auto has_none = [&](std::uint64_t n) { return copy_on(vm, node_id{n}) == nullptr; };
     return has_copies_to_spare(vm) || std::ranges::any_of(others_, has_none);
   }
@@ -473,6 +467,7 @@ class drain final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
+  const bool is_impatient_;  // it waits for `timeout_ms_` only
   const bool waits_for_copies_;
   bool has_forecasts_ = false;  // and tasks
   std::uint64_t node_ = 0;
@@ -502,6 +497,18 @@ class drain final : public procedure {
 };
 
 }  // namespace
+
+std::string cold_moves_in(const command_result& forecast) {
+  if (!forecast.ok()) return {};
+  std::map<std::string, some_names> by_reason;
+  for (const auto& fate : forecast.answer->forecast().vms())
+    if (fate.what() == pb::Fate::MOVES && !fate.live() && !fate.note().empty())
+      by_reason[printable(fate.note())].add(shown_name(fate.tenant(), fate.name()));
+  std::string out;
+  for (const auto& [why, names] : by_reason)
+    out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
+  return out;
+}
 
 std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
   if (plan.who != asker::person) return nullptr;

@@ -18,8 +18,11 @@ inline constexpr std::uint32_t drains_level = 2;
 [[nodiscard]] task::step ask_for_task(std::uint64_t id);
 /// What a task waits for, in one line.
 [[nodiscard]] std::string waits_text(const pb::Task& task);
+/// The VMs of a forecast that cannot move live, by the reason; empty: none, or nobody knows.
+[[nodiscard]] std::string cold_moves_in(const command_result& forecast);
 
-/// `node drain N --leave --force`, which also waits for the copies of disks that can leave.
+/// `node drain N --leave --force`, which also waits for the copies of disks that can leave. For
+/// asker::program it waits no longer than `plan.timeout_ms`.
 [[nodiscard]] std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan);
 /// `node undrain`: with --back a person waits until the VMs are back (undrain.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_undrain(const procedure_plan& plan);

@@ -135,7 +135,7 @@ class loose_disks {
 [[nodiscard]] std::unique_ptr<procedure> make_sorted_list(const procedure_plan& plan);
 [[nodiscard]] std::unique_ptr<procedure> make_disk_list(const procedure_plan& plan);
 
-/// Asks a person who hears what is on the node; a script's removal is one request (removal.cpp).
+/// Drains the node first; a person hears what is on it, and is asked (removal.cpp).
 [[nodiscard]] std::unique_ptr<procedure> make_removal(const procedure_plan& plan);
 
 /// Empties a node, and says when that is done; for a script one request (drain.cpp).

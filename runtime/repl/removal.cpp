@@ -3,7 +3,7 @@
 //   look ─► [ask] ─► drain ─► look again ─► [ask about what is left] ─► remove
 //
 // A node is drained only where it is up, and another one could take something. Nor is it in a
-// cluster with members of the first releases.
+// cluster with members of the first releases. A program is not asked.
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -49,7 +49,8 @@ struct node_contents {
 
 class removal final : public procedure {
  public:
-  explicit removal(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+  explicit removal(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who) {}
 
   task::step start(task_clock now) override {
     const auto checked = inv_.spec->build(inv_, {});
@@ -161,7 +162,7 @@ class removal final : public procedure {
     task::step out{.what = kind::ask};
     out.question = drains_first() ? "Drain " + node + ", then remove it for good?"
                                   : "Remove " + node + " for good?";
-    if (inv_.has("--yes")) out = go_on(now);
+    if (inv_.has("--yes") || who_ == asker::program) out = go_on(now);
     out.note = node + contents;
     return out;
   }
@@ -171,7 +172,9 @@ class removal final : public procedure {
     const auto words = parse_command(
         std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
     if (!words) return finish_with(words.error());
-    drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_});
+    // Without a time of its own a program waits as long as a person does.
+    const auto who = inv_.has("--timeout") ? who_ : asker::person;
+    drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
     at_ = stage::drain;
     return drain_->start(now);
   }
@@ -217,6 +220,7 @@ class removal final : public procedure {
 
   const invocation inv_;
   const std::uint32_t timeout_ms_;
+  const asker who_;
   std::uint64_t node_ = 0;
   stage at_ = stage::vms;
   deadline until_;
@@ -229,7 +233,8 @@ class removal final : public procedure {
 }  // namespace
 
 std::unique_ptr<procedure> make_removal(const procedure_plan& plan) {
-  return plan.who == asker::person ? std::make_unique<removal>(plan) : nullptr;
+  if (plan.who == asker::program && plan.inv.has("--no-drain")) return nullptr;
+  return std::make_unique<removal>(plan);
 }
 
 }  // namespace blixard::repl

@@ -1,6 +1,6 @@
 // `node undrain N --back`: tells the cluster, and follows the task that brings the VMs back.
 //
-//   cluster status ─► undrain ─► task show, ... ─► node show ─► [vm list: who is not back] ─► done
+//   who is restarted? ─► undrain ─► task show, ... ─► node show ─► [vm list: who is not back]
 //
 // The cluster does the work: whoever stops waiting stops nothing.
 #include <algorithm>
@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/drains.hpp"
 #include "runtime/repl/shapes.hpp"
@@ -27,13 +28,17 @@ class vms_return final : public procedure {
 
   task::step start(task_clock now) override {
     until_ = deadline(now, std::max(timeout_ms_, patience_ms));
-    return command_->start(now);
+    pb::Query q;
+    q.mutable_cluster_plan()->set_back(parse_unsigned(node_).value_or(0));
+    return ask_briefly(q);
   }
 
   task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
     switch (at_) {
+      case stage::forecast:
+        return tell(cold_moves_in(result_of(r)), now);
       case stage::told:
-        return on_told(command_->on_reply(r, now, which));
+        return on_told(command_->on_reply(r, now, which - 1));
       case stage::task:
         return on_task(result_of(r), now);
       case stage::node:
@@ -54,11 +59,18 @@ class vms_return final : public procedure {
   }
 
  private:
-  enum class stage : std::uint8_t { told, task, node, names };
+  enum class stage : std::uint8_t { forecast, told, task, node, names };
   static constexpr std::uint32_t patience_ms = 3'600'000;
   static constexpr std::uint32_t failing_ms = 30'000;  // in which a restart may help
 
   static task::step look_again() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
+
+  task::step tell(std::string cold, task_clock now) {
+    at_ = stage::told;
+    auto out = command_->start(now);
+    out.note = std::move(cold);
+    return out;
+  }
 
   task::step on_told(task::step step) {
     if (step.what != task::step::kind::finish || !step.result->ok()) return step;
@@ -132,7 +144,7 @@ class vms_return final : public procedure {
   const std::string node_;
   const std::uint32_t timeout_ms_;
   const std::unique_ptr<procedure> command_;
-  stage at_ = stage::told;
+  stage at_ = stage::forecast;
   deadline until_;
   std::uint64_t task_ = 0;
   command_result told_;

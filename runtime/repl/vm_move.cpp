@@ -62,6 +62,8 @@ std::string plan_text(const pb::MovePlan& plan, const std::string& vm, const nod
                      : ", so it is shut down and started there: " + printable(plan.reason());
   if (plan.disk_bytes() != 0)
     out += "; its disk (" + format_size(plan.disk_bytes()) + ") is copied first";
+  if (plan.disk_bytes() != 0 && plan.why().code() == pb::Why::COLD_ONE_COPY)
+    out += ", and for that it is restarted here, too";
   return out;
 }
 

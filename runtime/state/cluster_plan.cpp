@@ -42,7 +42,11 @@ bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answe
   if (!std::ranges::all_of(q.add(), could_register))
     return no(errc::invalid_argument,
               "a new node needs vcpus and memory, at most 2^50 of each, and at most 64 labels");
-  for (const auto* ids : {&q.drain(), &q.fail()})
+  node_ids back;
+  if (q.back() != 0) back.Add(q.back());
+  if (!back.empty() && q.add_size() + q.drain_size() + q.fail_size() != 0)
+    return no(errc::invalid_argument, "a plan with --back is about nothing else");
+  for (const auto* ids : {&q.drain(), &q.fail(), &std::as_const(back)})
     for (const auto id : *ids)
       if (const auto* n = in.find(node_id{id}); n == nullptr || n->facts->state() == pb::NODE_LEFT)
         return no(errc::not_found, "there is no node " + std::to_string(id), "see `node list`");
@@ -80,13 +84,22 @@ class forecast_listing final : public listing {
   }
 
  private:
+  [[nodiscard]] bool is_to_come_back(const pb::Vm& vm) const {
+    if (question_.back() == 0 || vm.node() == 0 || vm.node() == question_.back() ||
+        vm.desired() == pb::DESIRED_DELETED)
+      return false;
+    const auto& had = nodes_.find(node_id{question_.back()})->facts->drained();
+    return std::binary_search(had.begin(), had.end(), vm.id());
+  }
+
   /// Looks at some more VMs. False: that was all.
   bool gather() {
     std::size_t seen = 0;
     vms_.for_each_from(next_, [&](const vm_item& i) {
       next_ = i.id;
       if (++seen > units_per_step) return false;
-      if (forecast::concerns(question_, *i.vm)) concerned_.push_back(i.vm);
+      if (forecast::concerns(question_, *i.vm) || is_to_come_back(*i.vm))
+        concerned_.push_back(i.vm);
       return true;
     });
     return seen > units_per_step;

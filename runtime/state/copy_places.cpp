@@ -184,9 +184,14 @@ void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
   }
 }
 
+bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return vm.phase() == pb::PHASE_RUNNING ||
+         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
+}
+
 std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
                                            std::int64_t now_ms, std::int64_t patience_ms) {
-  if (vm.phase() != pb::PHASE_RUNNING || !is_copied(vm)) return std::nullopt;
+  if (!copies_can_change(vm, in.level) || !is_copied(vm)) return std::nullopt;
   pb::CopyPlace request;
   request.set_vm(vm.id());
   request.set_generation(vm.copies_generation());

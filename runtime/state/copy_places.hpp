@@ -21,7 +21,10 @@ namespace blixard::state {
 /// its owner wants or no node is left for one.
 void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms);
 
-/// What the leader asks for, of a VM that runs: one more copy where there are too few, not counting
+/// Whether the VM has a guard that makes and drops copies now: it runs, or is paused.
+[[nodiscard]] bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept;
+
+/// What the leader asks for, of such a VM: one more copy where there are too few, not counting
 /// those on nodes that drain; another one instead of one that has been out for `patience_ms`, or
 /// whose node has left for good; one less where there are too many, as after a move. Nothing: it is
 /// as it should be, or no node is left.

@@ -16,6 +16,7 @@
 #include "runtime/state/machine.hpp"
 #include "runtime/state/mobility.hpp"
 #include "runtime/state/reasons.hpp"
+#include "runtime/state/settings.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/tasks.hpp"
 
@@ -185,6 +186,7 @@ void follow_return(const at_work& w, const pb::Node& before) {
 }  // namespace
 
 std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept {
+  if (planted(bug::drain_without_bound)) return moves_at_once_max;
   return settings.has_moves_at_once() ? settings.moves_at_once() : usual_moves_at_once;
 }
 
@@ -281,6 +283,29 @@ void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answ
   cordon.set_node(id.value());
   cordon.set_cordon(request.drain());
   cordon_node(w, cordon, answer);
+}
+
+bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
+                  pb::Answer& answer) {
+  const auto no = [&](const char* why) {
+    refuse(answer, errc::conflict, why);
+    return false;
+  };
+  const auto& all = w.vms_and_nodes;
+  const node_id id{request.for_node()};
+  const auto node = all.node(id);
+  if (!node) return no("there is no such node");
+  const bool is_wanted = vm.node() == id.value() ? node->draining() || node->evacuating()
+                                                 : node->returning() && request.to() == id.value();
+  if (!is_wanted || vm.move_to() != 0) return no("that move is not wanted any more");
+  const auto moves = [&](auto each) {
+    const auto other = all.vm(vm_id{each});
+    return other && other->move_to() != 0 && (other->node() == id.value()) != node->returning();
+  };
+  const auto under_way = node->returning() ? std::ranges::count_if(node->drained(), moves)
+                                           : std::ranges::count_if(all.vms_on(id), moves);
+  return std::cmp_less(under_way, moves_at_once(settings_of(w.tables))) ||
+         no("as many VMs move at once as may");
 }
 
 void evacuate(const at_work& w, node_id id, bool on) {

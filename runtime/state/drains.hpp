@@ -58,6 +58,10 @@ struct way_off {
 
 /// `node drain`, `node undrain`.
 void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answer);
+/// Of a move that the leader asks for (pb::VmMove.for_node), maybe from an older state or twice.
+/// False: the answer says why not.
+[[nodiscard]] bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
+                                pb::Answer& answer);
 /// The node's host shuts down; with `on` its VMs may still leave.
 void evacuate(const at_work& w, node_id id, bool on);
 /// A node registers anew: `old` is what was known of it, or null.

@@ -80,6 +80,7 @@ forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_p
   std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return place_in_line::of(*vm); });
   vms_.resize(vms.size());
   for (std::size_t i = 0; i < vms.size(); ++i) vms_[i].was = std::move(vms[i]);
+  if (question_.back() != 0) play_.undrain(node_id{question_.back()});
 }
 
 bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
@@ -103,6 +104,8 @@ bool forecast::go_on() {
 
 std::size_t forecast::steps_of(stage s) const {
   switch (s) {
+    case stage::back:
+      return question_.back() == 0 ? 0 : vms_.size();
     case stage::add:
       return static_cast<std::size_t>(question_.add_size());
     case stage::wait:
@@ -126,6 +129,8 @@ std::size_t forecast::steps_of(stage s) const {
 
 void forecast::step(stage s, std::size_t n) {
   switch (s) {
+    case stage::back:
+      return move_back(vms_[n]);
     case stage::add:
       return add(question_.add(static_cast<int>(n)));
     case stage::wait:
@@ -205,15 +210,31 @@ void forecast::move(subject& vm) {
   if (way.stays.code() == words::reason::FITS_NOWHERE)
     return say_what_helps(way.plan, names, *vm.fate);
   if (!way.to) return vm.fate->set_note("it " + words::say(way.stays));
-  const auto cold = now.has_moving() && !now.moving().live()
-                        ? now.moving().why()
-                        : why_not_live(now, *in.find(node_id{now.node()})->facts,
-                                       *in.find(way.to)->facts, in.level);
-  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, way.to.value());
+  move_to(vm, way.to);
+}
+
+void forecast::move_back(subject& vm) {
+  const node_id home{question_.back()};
+  const auto& in = play_.nodes();
+  const auto stays =
+      vm.now().move_to() == home.value() ? words::reason{} : why_not_back(in, vm.now(), home);
+  if (stays.code() == words::reason::NOTHING) return move_to(vm, home);
+  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
+  vm.fate->set_note("it " + words::say(stays, limits::level, names_of(in)));
+}
+
+void forecast::move_to(subject& vm, node_id to) {
+  const auto& now = vm.now();
+  const auto& in = play_.nodes();
+  const auto cold =
+      now.move_to() == to.value() && now.has_moving() && !now.moving().live()
+          ? now.moving().why()
+          : why_not_live(now, *in.find(node_id{now.node()})->facts, *in.find(to)->facts, in.level);
+  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, to.value());
   vm.fate->set_live(cold.code() == words::reason::NOTHING);
   if (now.desired() != pb::DESIRED_STOPPED)
-    vm.fate->set_note(words::say(cold, limits::level, names));
-  play_.move(vm.to_change(), way.to);
+    vm.fate->set_note(words::say(cold, limits::level, names_of(in)));
+  play_.move(vm.to_change(), to);
 }
 
 void forecast::move_copies(subject& vm) {
@@ -224,8 +245,9 @@ void forecast::move_copies(subject& vm) {
     if (copy.node() == now.node() || !is_among(question_.drain(), copy.node())) continue;
     auto fate = fate_of(now, pb::Fate::COPY_STAYS);
     fate.set_from(copy.node());
-    fate.set_note(now.phase() == pb::PHASE_RUNNING ? "no other node can have a copy"
-                                                   : "a copy is made only while the VM runs");
+    fate.set_note(copies_can_change(now, play_.nodes().level)
+                      ? "no other node can have a copy"
+                      : "a copy is made only while the VM runs");
     copies_.push_back({std::move(fate), vm.was});
   }
 }

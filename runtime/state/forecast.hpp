@@ -2,6 +2,8 @@
 //
 //   nodes are added ─► VMs that wait are placed ─► nodes are drained ─► nodes fail, all at once
 //
+// Or if a node got back the VMs that it had before its drain.
+//
 // VMs have their turns by priority, and each takes its room, as with the leader (rehearsal.hpp). It
 // works on copies of the tables, in steps of one placement, so any thread can do it beside its
 // other work. Disks that no VM has are looked at last, each by itself.
@@ -41,7 +43,8 @@ class voters {
 
 class forecast {
  public:
-  /// `vms`: all that concerns() is true of. Precondition: the nodes that it names are known.
+  /// `vms`: all that concerns() is true of, or that are to come back. Precondition: the nodes that
+  /// the question names are known.
   forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms);
 
   /// Whether anything can happen to the VM. The question's nodes are ascending.
@@ -61,7 +64,7 @@ class forecast {
   [[nodiscard]] std::span<const std::uint64_t> added() const noexcept { return added_; }
 
  private:
-  enum class stage : std::uint8_t { add, wait, cordon, move, copy, fail, lose, start, done };
+  enum class stage : std::uint8_t { back, add, wait, cordon, move, copy, fail, lose, start, done };
   struct subject {
     vm_ptr was;
     std::optional<pb::Vm> changed;
@@ -77,6 +80,8 @@ class forecast {
   void add(const pb::WhatIf::NewNode& node);
   void start(subject& vm);
   void move(subject& vm);
+  void move_back(subject& vm);
+  void move_to(subject& vm, node_id to);
   void move_copies(subject& vm);
   void lose(subject& vm);
   [[nodiscard]] pb::Fate without_node(const subject& vm, const pb::Decision& verdict) const;
@@ -86,7 +91,7 @@ class forecast {
   std::vector<subject> vms_;     // by priority
   std::vector<outcome> copies_;  // that stay
   std::vector<std::uint64_t> added_;
-  stage stage_ = stage::add;
+  stage stage_ = stage::back;
   std::size_t next_ = 0;  // step of the stage
 };
 

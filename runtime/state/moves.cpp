@@ -10,6 +10,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/drains.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/hand_over.hpp"
 #include "runtime/state/level.hpp"
@@ -39,16 +40,6 @@ std::string way_out(const pb::Vm& vm) {
     return "`image add NAME FILE` makes an image of it; the disk of a VM that was created with "
            "--image can move";
   return "what a process writes is in its folder";
-}
-
-/// The nodes, without the room that one of them keeps for this VM.
-inventory without_room_for(const inventory& in, const pb::Vm& vm) {
-  if (!vm.has_move()) return in;
-  fleet trial{in};
-  pb::Vm stays = vm;
-  stays.clear_move_to();
-  trial.count_as(vm, stays);
-  return trial.inventory();
 }
 
 /// Whether a VM could go to that node, where its disk is there already or not.
@@ -240,10 +231,22 @@ void fail_try(const at_work& w, pb::Vm vm, const reason& why, bool for_good) {
 
 }  // namespace
 
+inventory without_room_for(const inventory& in, const pb::Vm& vm) {
+  if (!vm.has_move()) return in;
+  fleet trial{in};
+  pb::Vm stays = vm;
+  stays.clear_move_to();
+  trial.count_as(vm, stays);
+  return trial.inventory();
+}
+
 void move_vm(const at_work& w, const pb::VmMove& request, pb::Answer& answer) {
   const auto tenant = tenant_or_default(request.tenant());
   const auto old = w.vms_and_nodes.vm(tenant, request.name());
   if (!old) return no_such_vm(answer, tenant, request.name());
+  if (request.for_node() != 0 && w.level() >= drains_level &&
+      !has_its_turn(w, *old, request, answer))
+    return;
   pb::Vm next = *old;
   if (is_to_stay(*old, request)) {
     if (next.move_to() != 0 && w.level() >= tasks_level)

@@ -15,6 +15,9 @@
 
 namespace blixard::state {
 
+/// The nodes, without the room that one of them keeps for this VM: that is no obstacle to itself.
+[[nodiscard]] inventory without_room_for(const inventory& in, const pb::Vm& vm);
+
 /// What move_vm would do, or its refusal.
 void plan_move(const machine::tables& t, const pb::VmMove& request, pb::Answer& answer);
 

@@ -69,6 +69,15 @@ void rehearsal::drain(node_id node) {
   nodes_.put_node(std::move(next));
 }
 
+void rehearsal::undrain(node_id node) {
+  pb::Node next = *nodes_.node(node);
+  next.clear_draining();
+  next.clear_cordoned();
+  next.clear_evacuating();
+  next.set_state(pb::NODE_READY);
+  nodes_.put_node(std::move(next));
+}
+
 void rehearsal::fail(node_id node) {
   pb::Node next = *nodes_.node(node);
   next.set_state(pb::NODE_DOWN);

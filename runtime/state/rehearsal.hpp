@@ -27,8 +27,10 @@ class rehearsal {
 
   /// A node joins, with that id.
   void add(node_id id, const pb::WhatIf::NewNode& wanted);
-  /// Precondition of both: the node is known. Its VMs are the caller's to go through.
+  /// Precondition of these: the node is known. Its VMs are the caller's to go through.
   void drain(node_id node);
+  /// It is up, and takes VMs.
+  void undrain(node_id node);
   void fail(node_id node);
 
   // Each takes a VM as it is counted here, and leaves it as it is counted from then on.

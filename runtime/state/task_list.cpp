@@ -97,7 +97,7 @@ class drain_survey {
   }
   /// A VM elsewhere, with a copy of its disk here.
   void has_copy_of(const pb::Vm& vm) {
-    const bool goes = has_guest(vm) && vm.phase() != pb::PHASE_PAUSED;
+    const bool goes = has_guest(vm);
     add(goes ? urgency::under_way : urgency::stuck, vm,
         make_reason(reason::COPY_IS_HERE, {goes ? 0U : 1U}));
   }

@@ -30,6 +30,7 @@
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
+#include "runtime/state/moves.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
@@ -273,7 +274,8 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
     return true;
   }
   if (!what_binds(next).empty() ||
-      plan_of_move(in, next, {.listed_max = 1, .rejected_max = 0}).node() == 0) {
+      plan_of_move(without_room_for(in, old), next, {.listed_max = 1, .rejected_max = 0}).node() ==
+          0) {
     refuse(answer, errc::unplaceable, vm_label(old) + " " + words::say(why, level()),
            has_room ? "no other node can take it either: see `node list`"
                     : "no other node can take it: `vm explain " + old.spec().name() +

@@ -318,7 +318,7 @@ void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
 /// Its node has no room for what it was given, and another one has.
 bool vm_commands::is_wanted_elsewhere(const pb::Vm& vm) const {
   const node_id here{vm.node()};
-  const auto& in = vms_and_nodes.inventory();
+  const auto in = without_room_for(vms_and_nodes.inventory(), vm);
   if (!here || !what_binds(vm).empty() || fits(in, vm.spec(), here, {.resident = here}))
     return false;
   pb::Vm whole = vm;
@@ -436,7 +436,7 @@ void explain(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) 
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
-  const auto& in = t.vms_and_nodes.inventory();
+  const auto in = without_room_for(t.vms_and_nodes.inventory(), *vm);
   auto& decision = *out.mutable_decision();
   if (is_about_leaving(in, *vm, q)) {
     decision = plan_of_move(in, *vm, {});

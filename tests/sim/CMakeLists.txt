@@ -78,7 +78,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       restart_forgets_vote restart_loses_tail ack_before_commit fail_when_unknown
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
-      absent_know_all task_begun_twice image_without_task drain_ends_early
+      absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
       placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files
       ${founding_bugs} ${rights_bugs} ${policy_bugs} ${memory_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
@@ -96,7 +96,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault recover=0.01 --fault restore=0.01)  # nor is a majority lost for good
     elseif(name IN_LIST rights_bugs)
       set(more --fault rights=0.9)  # nor do most clusters have rights
-    elseif(name STREQUAL task_begun_twice OR name STREQUAL image_without_task OR name STREQUAL drain_ends_early)
+    elseif(name STREQUAL task_begun_twice OR name STREQUAL image_without_task OR name MATCHES "^drain_")
       set(more --fault tasks=0.5)  # nor tasks
     elseif(name IN_LIST policy_bugs)
       set(more --fault policies=0.25 --fault tasks=0 --fault rights=0)  # nor policies

@@ -105,6 +105,10 @@ struct driver::task_work {
   /// What somebody does who sees that state.
   std::optional<pb::Command> meddle(const state::machine& m, node_id self) {
     pb::Command c;
+    if (!m.settings().has_moves_at_once() && chance.one_in(2)) {  // fewer than there are VMs
+      c.mutable_cluster_set()->set_moves_at_once(1);
+      return c;
+    }
     if (chance.one_in(12)) {
       c.mutable_node_drain()->set_node(self.value());
       c.mutable_node_drain()->set_drain(!m.node(self)->draining() && !chance.one_in(4));
@@ -147,7 +151,7 @@ void driver::work_on_tasks() {
     const auto number = word.number;
     work.said[number] = {std::move(word), std::string{bytes.text()}};
   }
-  if (!work.chance.chance(common_.tasks)) return;
+  if (world_.is_healing() || !work.chance.chance(common_.tasks)) return;
   if (const auto c = work.meddle(machine(), where_.id)) tell(*c);
 }
 

@@ -61,6 +61,12 @@ void world::end() {
     if (now_ > until + 30 * patience)  // and it may have to wait for that lease to register
       throw failure("tasks end", "a task has outlived its job" + told_by_nodes());
   }
+  for (const auto until = now_ + patience; tasks_ && all_catch_up; step()) {
+    const auto due = leader() == nullptr ? "a VM" : vm_due_to_move(leader()->machine());
+    if (due.empty() || (now_ > until && has_silent_node())) break;
+    if (now_ > until + 30 * patience)
+      throw failure("drains go on", due + " does not move" + told_by_nodes());
+  }
   const auto& backups = settings_.policy_checks;
   for (const auto until = now_ + 10 * patience;
        backups && all_catch_up && !backups->has_good_one_since(healed); step()) {

@@ -119,6 +119,8 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "placed_by_id",
     "room_given_twice",
     "drain_ends_early",
+    "drain_without_bound",
+    "drain_asks_once",
     "chunk_of_another",
     "chunk_behind_a_gap",
     "incoming_unchecked",

@@ -237,6 +237,8 @@ class host {
   virtual void transmit(node_id from, node_id to, bool bulk) = 0;
   virtual void reply(client_reply r) = 0;
   [[nodiscard]] virtual bool is_up(node_id id) const = 0;
+  /// The faults are over, and the checks of the end have begun.
+  [[nodiscard]] virtual bool is_healing() const noexcept = 0;
   /// A site with data has applied that entry.
   virtual void applied(const site& where, const entry& e, const pb::Answer& answer,
                        const state::machine& after) = 0;

@@ -1,6 +1,7 @@
 #include "tests/sim/task_model.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "messages/proto.hpp"
 #include "runtime/state/inventory.hpp"
@@ -15,7 +16,25 @@ bool should_run_and_does_not(const state::machine& m, vm_id id) {
          vm->disks().empty();
 }
 
+constexpr std::size_t vms_max = 1000;  // more than a seed has
+
 }  // namespace
+
+std::string vm_due_to_move(const state::machine& m) {
+  for (const auto& vm : m.vms_after({}, vms_max)) {
+    const auto here = m.node(node_id{vm->node()});
+    if (!here || !vm->disks().empty() || vm->has_suspension()) continue;
+    bool is_due = false;
+    m.inventory()->nodes.for_each([&](const state::node_usage& n) {
+      const auto& to = *n.facts;
+      const bool is_home = to.returning() && std::ranges::count(to.drained(), vm->id()) != 0;
+      is_due = is_due || (to.id() != vm->node() && to.state() == pb::NODE_READY &&
+                          (here->draining() || is_home));
+    });
+    if (is_due) return vm->spec().name() + " on node " + std::to_string(vm->node());
+  }
+  return {};
+}
 
 void task_model::applied(const entry& e, const pb::Answer& answer, const state::machine& after) {
   if (e.index <= last_) return;
@@ -68,6 +87,7 @@ void task_model::check_drains(const state::machine& after) {
     if (node.has_drain() && node.draining() == node.returning())
       throw wrong(" is over, and a task");
     if (node.returning() && node.drained().empty()) throw wrong(" brings nothing back");
+    check_bound(after, node);
     const auto here = after.vms_on(n.id);
     const bool is_empty = here.empty() && n.allocated.disk_bytes == 0;
     auto& had = drained_[n.id];
@@ -88,6 +108,20 @@ void task_model::check_drains(const state::machine& after) {
       throw wrong(" is over, and a task");
     }
   });
+}
+
+/// Who lowers the bound ends no move.
+void task_model::check_bound(const state::machine& after, const pb::Node& node) {
+  std::size_t moving = 0;
+  if (node.has_drain())
+    for (const auto& vm : after.vms_after({}, vms_max))
+      if (vm->move_to() != 0 && vm->move().part_of() == node.drain().index()) ++moving;
+  const auto& set = after.settings();
+  const std::size_t allowed = set.has_moves_at_once() ? set.moves_at_once() : 2;
+  if (moving > std::max(allowed, std::exchange(moving_[node_id{node.id()}], moving)))
+    throw failure("drains are bounded", std::to_string(moving) + " VMs move for node " +
+                                            std::to_string(node.id()) + " at index " +
+                                            to_string(last_));
 }
 
 void task_model::compare(const state::machine& after) const {

@@ -4,9 +4,10 @@
 //   one task per job      however often its beginning is said
 //   cancel or end         an image comes only of a task that runs and was not cancelled before
 //   tasks as the log says the state lists the jobs that have begun and not ended, and no others:
-//   none
-//                         of a node that is down, or has been started again
+//                         none of a node that is down, or has been started again
 //   drains end            when nothing is left on their node and its VMs run, and not before
+//   drains are bounded    no move of a drain begins while as many are under way as are allowed
+//   drains go on          when all is healed, each VM moves that a drain can move (ending.cpp)
 #pragma once
 
 #include <cstdint>
@@ -19,6 +20,10 @@
 #include "runtime/state/machine.hpp"
 
 namespace blixard::sim {
+
+/// A VM without a disk that is to leave its node or to go back to one, and has a node to go to.
+/// Empty: there is none.
+[[nodiscard]] std::string vm_due_to_move(const state::machine& m);
 
 /// Each job has a name of its own: pb::Task.vm, and pb::ImageFile.disk of its image.
 class task_model {
@@ -38,9 +43,11 @@ class task_model {
   void take(const pb::Command& c, log_index index, const pb::Answer& answer);
   void compare(const state::machine& after) const;
   void check_drains(const state::machine& after);
+  void check_bound(const state::machine& after, const pb::Node& node);
 
   log_index last_;
   std::map<node_id, std::set<vm_id>> drained_;  // that it had when its drain began
+  std::map<node_id, std::size_t> moving_;       // for its drain, behind the entry before
   std::map<std::string, std::uint64_t> ids_;    // of all jobs that ever began, by their names
   std::map<std::uint64_t, job> running_;        // by id
 };

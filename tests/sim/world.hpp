@@ -58,6 +58,7 @@ class world final : public host {
   [[nodiscard]] std::uint64_t now() const noexcept override { return now_; }
   [[nodiscard]] const settings& common() const noexcept override { return settings_; }
   dice& chance() noexcept override { return dice_; }
+  [[nodiscard]] bool is_healing() const noexcept override { return healing_; }
   checker& checks(const site& where) noexcept override {
     return clusters_[where.generation].checks;
   }

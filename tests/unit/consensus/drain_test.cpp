@@ -106,6 +106,59 @@ TEST_F(a_drained_node, has_so_many_vms_on_their_way_also_under_another_leader) {
   EXPECT_THAT(tick(), ElementsAre("d"));
 }
 
+TEST_F(a_drained_node, keeps_its_bound_where_the_log_is_slow) {
+  for (const auto* name : {"a", "b", "c", "d"}) runs(name, 1);
+  drain();
+  std::vector<pb::Command> asked;
+  for (const std::uint64_t at_ns : {1'000'000'000, 1'500'000'000})
+    for (const auto& bytes : leader.due(f.sm, f.clock_ms, at_ns))
+      ASSERT_TRUE(parse(asked.emplace_back(), bytes));
+  std::vector<errc> answers;
+  answers.reserve(asked.size());
+  for (const auto& c : asked) answers.push_back(code_of(f.run(c)));
+  ASSERT_THAT(answers, ElementsAre(errc::ok, errc::ok, errc::conflict, errc::conflict));
+  give("node_drain { node: 1 }");
+  EXPECT_EQ(code_of(f.run(asked.back())), errc::conflict) << "the drain is over";
+  EXPECT_EQ(f.vm("d").move_to(), 0U);
+}
+
+TEST_F(a_drained_node, says_beforehand_how_its_vms_would_come_back) {
+  runs("live", 1, "priority: 900");
+  runs("cold", 1, "priority: 800 cpu: 'host'");
+  runs("wide", 1, "vcpus: 5");
+  runs("other", 2);
+  drain();
+  all_move();
+  give("node_drain { node: 1 }");
+  runs("newcomer", 1, "vcpus: 2");
+  give("node_cordon { node: 1 cordon: true }");
+  std::vector<std::string> said;
+  const auto plan = f.ask(from_text<pb::Query>("cluster_plan { back: 1 }"));
+  for (const auto& fate : plan.forecast().vms())
+    said.push_back(fate.name() + (fate.live() ? " live" : ": " + fate.note()));
+  EXPECT_THAT(said, ElementsAre("wide: it does not fit on node 1", "live live",
+                                "cold: it has the CPU of its host"));
+  EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 9 }"))), errc::not_found);
+  EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 1 fail: 2 }"))),
+            errc::invalid_argument);
+}
+
+TEST_F(a_drained_node, holds_the_room_that_is_kept_for_a_vm_not_against_that_vm) {
+  runs("web", 1, "vcpus: 5");
+  runs("neighbour", 1, "vcpus: 3");
+  give("node_cordon { node: 3 cordon: true }");
+  ASSERT_EQ(give("vm_move { name: 'web' to: 2 }").message(), "");
+  for (const auto* more : {"", "elsewhere: true"}) {
+    const auto said =
+        f.ask(from_text<pb::Query>(std::string{"vm_explain { name: 'web' "} + more + " }"));
+    std::vector<std::uint64_t> can;
+    for (const auto& candidate : said.decision().candidates()) can.push_back(candidate.node());
+    EXPECT_THAT(can, ::testing::Contains(2U)) << more;
+  }
+  EXPECT_EQ(give("vm_set { name: 'web' spec { vcpus: 6 } }").message(), "");
+  EXPECT_EQ(f.vm("web").spec().vcpus(), 6U);
+}
+
 TEST_F(a_drained_node, sends_its_vms_where_and_how_the_plan_said) {
   for (int i = 0; i < 7; ++i)
     runs("vm" + std::to_string(i), 1,

@@ -41,7 +41,7 @@ TEST(cluster_plan, takes_its_flags_together_and_again) {
 
 TEST(cluster_plan, says_what_is_wrong_with_them) {
   for (const auto& [flags, why] : std::initializer_list<std::pair<std::string, std::string>>{
-           {"", "needs --fail, --drain or --add"},
+           {"", "needs --fail, --drain, --add or --back"},
            {"--add vcpus=4", "needs vcpus and memory"},
            {"--add vcpus=0,memory=1G", "vcpus is 0"},
            {"--add vcpus=4,memroy=1G", "is not vcpus, memory, disk, zone or label"},
