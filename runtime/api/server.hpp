@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "messages/ids.hpp"
 #include "runtime/api/certificate.hpp"
 #include "runtime/api/limits.hpp"
 #include "runtime/api/page.hpp"
