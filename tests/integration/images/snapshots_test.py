@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A running guest's disk is kept as it was: as a snapshot, as another VM, as a file elsewhere."""
+import contextlib
 import hashlib
 import io
 import json
@@ -322,7 +323,11 @@ class Snapshots(Case):
         pid = cluster.ok("vm", "show", "web")["pid"]
 
         def files():
-            return [os.readlink(f) for f in pathlib.Path(f"/proc/{pid}/fd").iterdir()]
+            names = []
+            for descriptor in pathlib.Path(f"/proc/{pid}/fd").iterdir():
+                with contextlib.suppress(FileNotFoundError):  # closed meanwhile
+                    names.append(os.readlink(descriptor))
+            return names
 
         client = subprocess.Popen(
             [BIN, "ctl", "--connect", node.address, "snapshot", "create", "web", "late"],
