@@ -26,7 +26,8 @@ option(BLIXARD_TOGETHER "compile small files as one" ${together})
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
+  # PWD: what clang writes into a precompiled header as its folder is then right in every checkout.
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env PWD=/proc/self/cwd
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
     CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
 else()
@@ -73,6 +74,7 @@ pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 
 enable_testing()
+include(Precompiled)
 
 # blixard_together(SOURCES "a.cpp b.cpp" ...): in a list of sources, the files of each string become one, which
 # includes them: reading the same headers is most of what a small file costs. What is missing in one of them another
@@ -105,6 +107,9 @@ function(blixard_together sources)
   set(${sources} ${result} PARENT_SCOPE)
 endfunction()
 
+# With sanitizers, optimizing is most of what clang does. It pays for what the simulators run, and not for these.
+set(BLIXARD_SELDOM_RUN api backups cli client figures guard images network node repl shell vm)
+
 # blixard_library(NAME SOURCES a.cpp ... [TOGETHER "a.cpp b.cpp" ...] LINK lib ...): a static library blixard_NAME.
 function(blixard_library name)
   cmake_parse_arguments(arg "" "" "SOURCES;TOGETHER;LINK" ${ARGN})
@@ -113,6 +118,14 @@ function(blixard_library name)
   endif()
   add_library(blixard_${name} STATIC ${arg_SOURCES})
   target_link_libraries(blixard_${name} PUBLIC ${arg_LINK})
+  blixard_links_schema(schema ${arg_LINK})
+  if(NOT schema OR name STREQUAL actors)  # which have CAF precompiled, too
+    return()
+  elseif(BLIXARD_SANITIZE AND name IN_LIST BLIXARD_SELDOM_RUN)
+    blixard_with_schema_unoptimized(blixard_${name})
+  else()
+    blixard_with_schema(blixard_${name})
+  endif()
 endfunction()
 
 # blixard_by_fours(SOURCES NAME_test.cpp ...): the tests in a list of sources are compiled up to four together, but for
@@ -139,12 +152,9 @@ endfunction()
 
 # blixard_test(NAME SOURCES ... LINK ... [ALONE file ...] [LABELS ...] [TIMEOUT s]): a GoogleTest program registered
 # whole (one ctest test per program: thousands of process starts would cost more than they tell). Its files are compiled
-# four by four, but for those ALONE, and optimized less than the product: they run once. With sanitizers not at all: that
-# is more than half of what clang does there. They run slower then, and have more time.
-set(BLIXARD_OPTIMIZES_TESTS -O1)
+# four by four, but for those ALONE, and not optimized: they run once. With sanitizers they have more time.
 set(BLIXARD_TEST_PATIENCE 1)
 if(BLIXARD_SANITIZE)
-  set(BLIXARD_OPTIMIZES_TESTS -O0)
   set(BLIXARD_TEST_PATIENCE 3)
 endif()
 function(blixard_test name)
@@ -157,9 +167,12 @@ function(blixard_test name)
     blixard_by_fours(arg_SOURCES ${arg_ALONE})
   endif()
   add_executable(${name} ${arg_SOURCES})
-  target_compile_options(${name} PRIVATE ${BLIXARD_OPTIMIZES_TESTS})
+  target_compile_options(${name} PRIVATE -O0)
   target_link_libraries(${name} PRIVATE ${arg_LINK} GTest::gmock GTest::gtest GTest::gtest_main)
-  if(NOT arg_LABELS STREQUAL "nopch")
+  blixard_links_schema(schema ${arg_LINK})
+  if(schema)
+    target_precompile_headers(${name} REUSE_FROM blixard_schema_test_pch)
+  elseif(NOT arg_LABELS STREQUAL "nopch")
     target_precompile_headers(${name} REUSE_FROM blixard_test_pch)
   endif()
   add_test(NAME ${name} COMMAND ${name})

@@ -13,5 +13,8 @@ blixard_library(actors
     blixard_routing blixard_cache blixard_client blixard_net blixard_network blixard_vm blixard_backups blixard_images blixard_repl
     blixard_shell blixard_metrics CAF::core spdlog::spdlog
     fmt::fmt)
-target_precompile_headers(blixard_actors PRIVATE <caf/typed_event_based_actor.hpp>
-  <caf/actor_system.hpp> <caf/send.hpp> <string> <vector> <memory>)
+set(optimized $<$<BOOL:${BLIXARD_SANITIZE}>:-O0>)  # as BLIXARD_SELDOM_RUN
+blixard_precompile(blixard_actors_pch OPTIONS ${optimized} LINK blixard_proto CAF::core
+  HEADERS <caf/typed_event_based_actor.hpp> <caf/actor_system.hpp> <caf/send.hpp> ${BLIXARD_SCHEMA_HEADER})
+target_compile_options(blixard_actors PRIVATE ${optimized})
+target_precompile_headers(blixard_actors REUSE_FROM blixard_actors_pch)

@@ -14,6 +14,8 @@ add_library(blixard_proto STATIC ${generated})
 target_include_directories(blixard_proto SYSTEM PUBLIC ${CMAKE_BINARY_DIR}/generated)
 target_compile_options(blixard_proto PRIVATE -w $<$<BOOL:${BLIXARD_SANITIZE}>:-O0>)
 target_link_libraries(blixard_proto PUBLIC protobuf::libprotobuf)
+blixard_precompile(blixard_pch HEADERS ${BLIXARD_SCHEMA_HEADER} LINK blixard_proto)
+blixard_precompile(blixard_pch_unoptimized HEADERS ${BLIXARD_SCHEMA_HEADER} OPTIONS -O0 LINK blixard_proto)
 
 # The vocabulary without Protobuf: ids, errors, buffers, frames. Everything links this.
 blixard_library(messages SOURCES block_pool.cpp buffer.cpp check.cpp errc.cpp frame.cpp http.cpp)

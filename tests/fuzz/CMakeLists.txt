@@ -38,10 +38,14 @@ function(blixard_fuzz name)
   # In the library a source of the decoder may stand with others that are needed: what comes first counts.
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer -Wl,--allow-multiple-definition)
   target_link_libraries(fuzz_${name} PRIVATE blixard_fuzz ${arg_LINK})
+  blixard_links_schema(schema ${arg_LINK})
+  if(schema)
+    blixard_with_schema_unoptimized(fuzz_${name})
+  endif()
   # The same runs each time: what is found here is found everywhere.
   add_test(NAME fuzz_${name} COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
     -rss_limit_mb=2048 -verbosity=0 -artifact_prefix=${name}-)
-  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz TIMEOUT 60)
+  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz TIMEOUT 180)
 endfunction()
 
 set(raft runtime/raft/codec.cpp runtime/raft/confchange.cpp runtime/raft/wire.cpp)

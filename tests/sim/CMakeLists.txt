@@ -14,6 +14,7 @@ add_library(blixard_sim STATIC ${sim_sources})
 target_link_libraries(blixard_sim PUBLIC
   blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state blixard_routing
   blixard_own_tasks blixard_proto)
+blixard_with_schema(blixard_sim)
 
 # One thread: the usual heap would take half of the time for what it need not do. Sanitizers watch
 # the usual one.
@@ -50,6 +51,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     target_link_libraries(blixard-sim-mutants PRIVATE ${links})
   endforeach()
   target_compile_definitions(blixard-sim-mutants PRIVATE BLIXARD_PLANTED_BUGS)
+  blixard_with_schema(blixard-sim-mutants)
 
   set(founding_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one

@@ -22,7 +22,6 @@ endif()
 add_executable(put_floor floor.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
 target_link_libraries(put_floor PRIVATE nlohmann_json::nlohmann_json)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME bench_compare_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compare_test.py)
 set_tests_properties(bench_compare_test PROPERTIES LABELS bench TIMEOUT 60)
 add_test(NAME bench_e2e_smoke COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compare.py

@@ -1,5 +1,4 @@
 # Wrong, hostile and unlucky input against real nodes: a clear error, and nothing is lost.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 function(badinput_test name timeout)
   add_test(NAME badinput_${name}
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)

@@ -1,6 +1,5 @@
 # Clusters of real processes. Those that were seen to need two thirds of a processor and more count as
 # two; they begin first, so that the many that mostly wait run beside them.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 function(cluster_test name timeout processors)
   add_test(NAME cluster_${name}
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)

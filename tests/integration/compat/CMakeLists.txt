@@ -1,6 +1,5 @@
 # Today's program beside the released one, which lies beside the checkout where there is one
 # (BLIXARD_RELEASED names another place).
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 if(TARGET blixard)
   foreach(name mixed_test rolling_test)
     add_test(NAME compat_${name}

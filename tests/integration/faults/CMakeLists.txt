@@ -13,8 +13,8 @@ if(TARGET blixard)
   add_executable(blixard_faults ${node_sources})
   target_compile_definitions(blixard_faults PRIVATE BLIXARD_FAULT_POINTS=1)
   target_link_libraries(blixard_faults PRIVATE blixard_node)
+  blixard_with_schema(blixard_faults)
 
-  find_package(Python3 REQUIRED COMPONENTS Interpreter)
   add_test(NAME fault_points_test
     COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/fault_points_test.py)
   set_tests_properties(fault_points_test PROPERTIES LABELS integration TIMEOUT 600 COST 50

@@ -1,5 +1,4 @@
 # Images, snapshots and backups on real nodes, with guests that are a boot sector.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 if(TARGET blixard)
   foreach(name images_test snapshots_test tasks_test)
     add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)

@@ -1,5 +1,4 @@
 # The checkers that the cluster tests rely on are tested themselves.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 foreach(checker history_test recording_disk_test vm_watch_test)
   add_test(NAME ${checker} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${checker}.py)
   set_tests_properties(${checker} PROPERTIES LABELS integration TIMEOUT 120

@@ -1,4 +1,3 @@
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 add_test(NAME alerts_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/alerts_test.py)
 set_tests_properties(alerts_test PROPERTIES LABELS integration TIMEOUT 60)
 add_test(NAME prometheus_test

@@ -1,5 +1,4 @@
 # Backups on targets, by the real restic.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 if(TARGET blixard)
   foreach(name policies_test restore_test stores_test servers_test)
     add_test(NAME ${name} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)

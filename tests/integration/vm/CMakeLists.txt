@@ -7,7 +7,6 @@ target_compile_definitions(qemu_vm_test PRIVATE
 add_dependencies(qemu_vm_test vm_test_helper)
 set_tests_properties(qemu_vm_test PROPERTIES COST 100)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 function(vm_node_test name timeout)
   add_test(NAME vm_${name} COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py)
   set_tests_properties(vm_${name} PROPERTIES LABELS integration TIMEOUT ${timeout} COST 50

@@ -8,6 +8,7 @@ if(BLIXARD_TOGETHER)
 endif()
 add_library(blixard_disks_sim STATIC ${disks_sources})
 target_link_libraries(blixard_disks_sim PUBLIC blixard_copies blixard_state blixard_proto)
+blixard_with_schema(blixard_disks_sim)
 
 # As tests/sim has it: one thread needs no usual heap, sanitizers watch it.
 set(disks_heap)
@@ -36,6 +37,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     ${CMAKE_SOURCE_DIR}/runtime/state/hand_over.cpp)
   target_link_libraries(blixard-disks-sim-mutants PRIVATE blixard_messages blixard_proto)
   target_compile_definitions(blixard-disks-sim-mutants PRIVATE BLIXARD_PLANTED_BUGS)
+  blixard_with_schema(blixard-disks-sim-mutants)
 
   # Each must be found in 4,000 seeds (README.md has how many it took).
   set(of_moves handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
