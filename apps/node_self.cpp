@@ -6,6 +6,7 @@
 
 #include "apps/version.hpp"
 #include "messages/limits.hpp"
+#include "runtime/vm/ovmf.hpp"
 
 namespace blixard::apps {
 
@@ -56,6 +57,9 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
     offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
     offer.set_vendor(qemu.offer.vendor);
     offer.set_address_bits(qemu.offer.address_bits);
+    const auto ovmf = vm::find_ovmf();
+    offer.set_uefi(!ovmf.code.empty());
+    offer.set_secure_boot(ovmf.has_secure_boot());
   }
   n->set_disk(disk);
   network.describe(*n);

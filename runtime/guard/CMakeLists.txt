@@ -4,6 +4,7 @@ blixard_library(guard
     disk_plugs.cpp ending.cpp files.cpp freezer.cpp
     guard.cpp guard_control.cpp guard_disks.cpp guard_move.cpp lease.cpp lease_watch.cpp machine_shape.cpp memory_digest.cpp memory_stream.cpp
     memory_file.cpp memory_keeper.cpp
+    uefi_watch.cpp
     monitor.cpp qemu_names.cpp qmp.cpp record.cpp spawn.cpp tap.cpp
   TOGETHER
     "cgroup.cpp child.cpp console_files.cpp console_input.cpp ending.cpp files.cpp freezer.cpp guard_disks.cpp qemu_names.cpp"

@@ -541,6 +541,9 @@ void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
 }
 
 void guard::look_for_ready(std::string_view console) {
+  if (const auto trouble = plan_.uefi ? uefi_.hear(console) : boot_trouble::none;
+      std::exchange(state_.trouble, trouble) != trouble)
+    publish(false);
   if (state_.ready || plan_.ready_text.empty()) return;
   recent_ += console;
   if (recent_.find(plan_.ready_text) != std::string::npos) {

@@ -23,6 +23,7 @@
 #include "runtime/guard/memory_stream.hpp"
 #include "runtime/guard/monitor.hpp"
 #include "runtime/guard/record.hpp"
+#include "runtime/guard/uefi_watch.hpp"
 
 namespace blixard::vm {
 
@@ -92,8 +93,9 @@ class guard {
   unique_fd signals_;
   unique_fd output_;     // the VM's console
   unique_fd error_out_;  // QEMU's stderr
-  std::string recent_;   // of the console, while the guest is not ready: less than its ready text
-  unique_fd input_;      // write end of the VM's stdin: kept open, others write there
+  uefi_watch uefi_;
+  std::string recent_;  // of the console, while the guest is not ready: less than its ready text
+  unique_fd input_;     // write end of the VM's stdin: kept open, others write there
   struct control {
     unique_fd fd;
     std::string input;  // unfinished

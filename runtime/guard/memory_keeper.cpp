@@ -40,6 +40,8 @@ std::vector<std::string> disk_files_in(const std::string& nodes) {
   std::vector<std::string> out;
   for (const auto& node : nlohmann::json::parse(nodes, nullptr, false)) {
     const auto text = node.dump();
+    // The guest's firmware is in its memory: the host may have a newer one by then.
+    if (json_text(text, "node-name") == "uefi-code") continue;
     if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file")
       out.push_back(json_text(text, "file"));
   }

@@ -13,6 +13,7 @@ using nlohmann::json;
 
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
+constexpr std::array trouble_names{"none", "loader_refused", "no_loader"};
 constexpr std::array kept_names{"none",    "saving",  "saved",     "not_saved",
                                 "loading", "resumed", "not_loaded"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
@@ -139,6 +140,7 @@ std::string encode(const launch_plan& p) {
                    {"open_files", p.open_files},
                    {"lease", p.lease},
                    {"ready_text", p.ready_text},
+                   {"uefi", p.uefi},
                    {"stop_timeout_ms", p.stop_timeout_ms},
                    {"guard_qmp", p.guard_qmp},
                    {"resumes", p.resumes},
@@ -177,6 +179,7 @@ std::string encode(const guard_state& s) {
                    {"cgroup", s.cgroup},
                    {"limits", s.limits},
                    {"ready", s.ready},
+                   {"trouble", trouble_names.at(static_cast<std::size_t>(s.trouble))},
                    {"stopping", s.stopping},
                    {"by", ended_names.at(static_cast<std::size_t>(s.by))},
                    {"exit_code", s.exit_code},
@@ -234,6 +237,7 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.open_files = whole(j, "open_files", std::uint64_t{0});
   p.lease = j.value("lease", "");
   p.ready_text = j.value("ready_text", "");
+  p.uefi = j.value("uefi", false);
   p.stop_timeout_ms = whole(j, "stop_timeout_ms", std::uint64_t{0});
   p.guard_qmp = j.value("guard_qmp", false);
   p.resumes = j.value("resumes", false);
@@ -273,6 +277,8 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.cgroup = j.value("cgroup", "");
   s.limits = j.value("limits", "");
   s.ready = j.value("ready", false);
+  s.trouble =
+      by_name<boot_trouble>(trouble_names, j.value("trouble", "")).value_or(boot_trouble::none);
   s.stopping = j.value("stopping", false);
   s.exit_code = whole(j, "exit_code", -1);
   s.signal = whole(j, "signal", 0);

@@ -10,6 +10,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/access.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/firmware.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/node_job.hpp"
@@ -141,6 +142,7 @@ std::string text_of(const pb::ImageItems& images, const node_names& names) {
     table.add(std::move(cells));
   }
   std::string out = table.str();
+  if (images.items_size() == 1) out += firmware_text(images.items(0));
   if (images.items_size() == 1 && images.items(0).has_source())
     out += text_of(images.items(0).source());
   if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
@@ -168,6 +170,7 @@ json image_json(const pb::Image& image) {
   return {{"name", image.name()},
           {"created_ms", image.created_ms()},
           {"files", std::move(files)},
+          {"firmware", firmware_word(image)},
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
           {"snapshot_of", image.source().vm()},
           {"frozen", image.source().frozen()},

@@ -13,6 +13,7 @@
 #include <tuple>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/procedure.hpp"
@@ -267,8 +268,10 @@ class disk_list final : public procedure {
   }
 
   void offer_disks(const pb::Vm& vm) {
+    // What is set aside of a firmware disk has to be seen, so that it can be deleted.
     for (const auto& d : vm.disks())
-      offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
+      if (!is_firmware(d) || kept_.contains(uuid_text(d.id())))
+        offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
   }
 
   /// What a node has set aside may be a copy of it.

@@ -8,6 +8,7 @@
 #include <charconv>
 #include <filesystem>
 
+#include "messages/firmware.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/names.hpp"
@@ -194,7 +195,7 @@ tl::expected<manifest, error> parse_manifest(std::string_view text, const std::s
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
     const bool is_there = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
-    if (!is_dns_label(disk) || is_there || disk == out.spec.name())
+    if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_there || disk == out.spec.name())
       return refuse(manifest_of(path) + " has an invalid name for an attached disk");
     out.files.push_back(attached_in(one, path, disk));
   }

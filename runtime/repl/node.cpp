@@ -7,6 +7,7 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/drains.hpp"
 #include "runtime/repl/figures.hpp"
+#include "runtime/repl/firmware.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/procedure.hpp"
@@ -157,6 +158,7 @@ std::string node_text(const pb::Node& n) {
   f.add("qemu",
         printable(qemu.version() + (qemu.types().empty() ? "" : ", machine " + qemu.types(0))));
   f.add("cpu models", cpus_text(qemu));
+  f.add("firmware", firmware_text(n));
   f.add("network", n.network() + (n.network_reason().empty() ? "" : ": " + n.network_reason()));
   f.add("labels", labels_text(n.labels()));
   f.add("version", n.version());

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "messages/firmware.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
@@ -132,7 +133,8 @@ pb::Image image_of(const manifest& m, const std::string& name, const std::string
     file.set_disk_bytes(f.disk_bytes);
     file.set_format("qcow2");
     // Names of disks are one VM's: that of which this is a copy may be there.
-    file.set_disk(f.disk.empty() || !is_another ? f.disk : f.disk + "-" + vm);
+    const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
+    file.set_disk(is_nameless || !is_another ? f.disk : f.disk + "-" + vm);
   }
   return out;
 }

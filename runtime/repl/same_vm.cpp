@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/firmware.hpp"
 #include "messages/vm_health.hpp"
 #include "messages/vm_next.hpp"
 
@@ -166,6 +167,10 @@ constexpr std::array rows{
     row{"--health-boot",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.health().boot_seconds(), t.health().boot_seconds());
+        }},
+    row{"--firmware",
+        [](const vm_spec& a, const vm_spec& t) {
+          return a.firmware() == pb::FIRMWARE_UNKNOWN || firmware_name(a) == firmware_name(t);
         }},
     row{"--cpu", [](const vm_spec& a, const vm_spec& t) { return is_so(a.cpu(), t.cpu()); }},
     row{"--stop-timeout",

@@ -11,6 +11,7 @@
 #include <unordered_set>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "runtime/repl/build.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/procedure.hpp"
@@ -121,6 +122,7 @@ class several final : public procedure {
     has_disk_ = false;
     for (int i = 0; vm.ok() && i < vm.answer->vm().disks_size(); ++i) {
       const auto& disk = vm.answer->vm().disks(i);
+      if (is_firmware(disk)) continue;
       const bool is_still_an_image = !disk.base().empty() && disk.format().empty();
       if (!disk.name().empty() && !is_still_an_image)
         attached_.push_back(disk.name());

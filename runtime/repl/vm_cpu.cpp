@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "messages/machines.hpp"
+#include "runtime/repl/firmware.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -65,6 +66,7 @@ json qemu_json(const pb::Node& node) {
   if (!node.has_qemu()) return nullptr;
   const auto& has = node.qemu();
   return {{"version", has.version()},
+          {"firmware", firmware_words(has)},
           {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
 }

@@ -88,8 +88,9 @@ constexpr std::uint32_t newer_flags_level = 2;
 bool has_newer_flags(const invocation& i) {
   if (i.has("--mac") || i.has("--uuid")) return true;
   return std::ranges::any_of(i.flags, [](const auto& flag) {
-    return flag.first == "--after" || flag.first == "--spread" || flag.first == "--cpu" ||
-           flag.first == "--on-host-stop" || flag.first.starts_with("--health");
+    return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||
+           flag.first == "--cpu" || flag.first == "--on-host-stop" ||
+           flag.first.starts_with("--health");
   });
 }
 

@@ -8,6 +8,7 @@
 #include "messages/machines.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
+#include "runtime/repl/firmware.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/image.hpp"
 #include "runtime/repl/suspension.hpp"
@@ -55,6 +56,11 @@ constexpr std::array all_flags{
               .help = "start from this image; see image list",
               .kind = completes::listed,
               .choices = "image"},
+    flag_spec{.name = "--firmware",
+              .value = "F",
+              .help = "bios, uefi, or secure: UEFI with secure boot [what its image needs]",
+              .kind = completes::choice,
+              .choices = "bios|uefi|secure"},
     flag_spec{.name = "--disk-image", .value = "FILE", .help = "disk image on the node"},
     flag_spec{.name = "--backing-image",
               .value = "FILE",
@@ -168,6 +174,16 @@ constexpr std::array changing_flags{
     flag_spec{.name = "--disk", .value = "SIZE", .help = "make its own disk larger"},
     as_created("--copies"),
     as_created("--copy-lag"),
+    flag_spec{.name = "--firmware",
+              .value = "F",
+              .help = "bios, uefi, or secure: UEFI with secure boot; while it is stopped",
+              .kind = completes::choice,
+              .choices = "bios|uefi|secure"},
+    flag_spec{
+        .name = "--renew-keys",
+        .help = "trust Microsoft's keys of 2023, too; BitLocker then asks for its recovery key"},
+    flag_spec{.name = "--reset-variables",
+              .help = "UEFI forgets its boot entries, settings and added keys"},
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
               .help = "forward one more port of its node",
@@ -284,6 +300,7 @@ checked fill_copy_lag(const invocation& i, pb::VmSpec& spec) {
 }
 
 checked fill_resources(const invocation& i, pb::VmSpec& spec) {
+  if (const auto word = i.value("--firmware")) spec.set_firmware(firmware_named(*word));
   if (const auto cpu = i.value("--cpu")) spec.set_cpu(*cpu == auto_cpu ? "" : std::string{*cpu});
   return put_number(i, "--vcpus", {1, 1024}, [&](auto n) { spec.set_vcpus(n); })
       .and_then([&] { return put_size(i, "--memory", [&](auto n) { spec.set_memory_bytes(n); }); })

@@ -40,6 +40,7 @@ constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumb
                                  given{"--restart", pb::VmSpec::kRestartFieldNumber},
                                  given{"--no-health", pb::VmSpec::kHealthFieldNumber},
                                  given{"--cpu", pb::VmSpec::kCpuFieldNumber},
+                                 given{"--firmware", pb::VmSpec::kFirmwareFieldNumber},
                                  given{"--copies", pb::VmSpec::kCopiesFieldNumber},
                                  given{"--copy-lag", pb::VmSpec::kCopyLagSecondsFieldNumber},
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},
@@ -118,6 +119,8 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   name_fields(i, spec_fields, *set.mutable_fields());
   name_fields(i, placement_fields, *set.mutable_placement());
   name_fields(i, first_boot_fields, *set.mutable_first_boot());
+  set.set_renew_keys(i.has("--renew-keys"));
+  set.set_reset_variables(i.has("--reset-variables"));
   spec.clear_backend();
   spec.clear_disk_bytes();  // a disk grows by a command of its own
   set.set_name(i.args[0]);
@@ -127,7 +130,8 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
 
 bool says_something(const pb::VmSet& set) {
   return set.spec().ByteSizeLong() != 0 || !set.fields().empty() || set.has_without() ||
-         !set.placement().empty() || !set.first_boot().empty();
+         set.renew_keys() || set.reset_variables() || !set.placement().empty() ||
+         !set.first_boot().empty();
 }
 
 /// Its node has not said yet what it can change while the VM runs.

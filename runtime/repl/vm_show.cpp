@@ -3,6 +3,7 @@
 #include <array>
 
 #include "messages/doubt.hpp"
+#include "messages/firmware.hpp"
 #include "messages/identity.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
@@ -11,6 +12,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/figures.hpp"
+#include "runtime/repl/firmware.hpp"
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/keep.hpp"
@@ -230,6 +232,7 @@ std::string disks_to_come(const pb::Vm& vm) {
 /// One line per disk: which, how large, and where it is.
 void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
   for (const auto& d : vm.disks()) {
+    if (is_firmware(d)) continue;
     std::string nodes;
     for (const auto& c : d.copies())
       nodes += (nodes.empty() ? " on node " : ", ") + copy_text(shown_copy(c), names);
@@ -322,6 +325,7 @@ json placement_json(const pb::Placement& p) {
 json disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
   json out = json::array();
   for (const auto& d : disks) {
+    if (is_firmware(d)) continue;
     json copies = json::array();
     for (const auto& c : d.copies()) copies.push_back(copy_json(shown_copy(c)));
     out.push_back({{"id", uuid_text(d.id())},
@@ -366,6 +370,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
   f.add("vcpus", std::to_string(spec.vcpus()));
   f.add("cpu", cpu_text(vm));
+  f.add("firmware", firmware_text(vm, names));
   f.add("memory", format_size(spec.memory_bytes()));
   f.add("saved memory", suspension_text(vm));
   f.add("next start", next_start_text(vm));
@@ -429,6 +434,7 @@ json vm_json(const pb::Vm& vm) {
       {"accelerator", vm.accelerator()},
       {"vcpus", spec.vcpus()},
       {"cpu", cpu_json(vm)},
+      {"firmware", firmware_word(vm)},
       {"memory_bytes", spec.memory_bytes()},
       {"disk_bytes", spec.disk_bytes()},
       {"labels", labels_json(spec.labels())},

@@ -57,6 +57,7 @@ pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
   out.set_backend(pb::BACKEND_QEMU);
   *out.mutable_qemu() = spec.qemu();
   out.set_cpu(spec.cpu());
+  out.set_firmware(spec.firmware());
   out.set_disk_bytes(disk_bytes_of(spec));
   *out.mutable_placement()->mutable_constraints() = spec.placement().constraints();
   return out;

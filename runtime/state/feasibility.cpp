@@ -8,6 +8,7 @@
 #include "messages/labels.hpp"
 #include "messages/limits.hpp"
 #include "messages/vm_copies.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
 #include "runtime/state/reasons.hpp"
@@ -81,6 +82,9 @@ bool check_identity(const request& r, const node_usage& n, collector& c) {
       c.add(of_kind(objection_kind::tpm)))
     return true;
   if (!has_backend(*n.facts, r.spec.backend()) && c.add(of_kind(objection_kind::backend)))
+    return true;
+  if (r.in.level >= firmware_level && has_backend(*n.facts, pb::BACKEND_QEMU) &&
+      !has_firmware(*n.facts, r.spec) && c.add(of_kind(objection_kind::firmware)))
     return true;
   if (r.in.level >= machines_level && !has_cpu(*n.facts, r.spec.cpu()) &&
       c.add(of_kind(objection_kind::cpu)))

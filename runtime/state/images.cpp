@@ -8,11 +8,13 @@
 #include <string_view>
 #include <utility>
 
+#include "messages/firmware.hpp"
 #include "messages/uuid.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/command_events.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
@@ -155,6 +157,7 @@ void image_commands::note_boot(pb::SnapshotSource& source) const {
   source.set_kernel(vm->spec().qemu().kernel());
   source.set_initrd(vm->spec().qemu().initrd());
   source.set_append(vm->spec().qemu().append());
+  source.set_firmware(vm->spec().firmware());
 }
 
 void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
@@ -329,6 +332,7 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
   if (!has_own_disk(vm)) return no(who + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(image, vm, disk);
+    if (file == nullptr && is_firmware(disk)) continue;  // it begins anew
     if (file == nullptr)
       return no(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
                     quote(disk.name()),
@@ -369,8 +373,10 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
   if (image == nullptr) return refuse_unknown(request.image(), answer);
-  if (!may_restore(*vm, *image, answer)) return;
+  if (!may_restore(*vm, *image, answer) || !may_go_back_to(*this, *vm, *image, answer)) return;
   pb::Vm next = *vm;
+  next.clear_keys_index();  // its variables are those of then
+  next.clear_variables_index();
   if (next.node() != 0) {
     leave_files(next, false);
     next.set_node(0);
@@ -382,7 +388,8 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
     disk.set_id(disk_id(request, i));
     disk.clear_copies();
     disk.clear_format();
-    begin_as(disk, *file_for(*image, next, disk));
+    const auto* file = file_for(*image, next, disk);
+    begin_as(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
   }
   next.set_copies_generation(vm->copies_generation() + 1);
   next.clear_disks_open();
@@ -435,7 +442,7 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
               "leave --disk out, or give it more");
   found = *image;
   for (const auto& file : found.files()) {
-    if (file.disk().empty()) continue;
+    if (file.disk().empty() || (w.level() >= firmware_level && is_firmware(file))) continue;
     const auto name = disk_name(w, found, file, spec);
     if (!is_dns_label(name))
       return no(errc::invalid_argument, "its disk would be called " + quote(name) + name_rule,
@@ -447,7 +454,8 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
   return true;
 }
 
-bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image, pb::Answer& answer) {
+bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
+                 pb::Answer& /*answer*/) {
   if (w.level() < own_system_level || image.passing())
     return true;  // that of a backup does as it did
   // A kernel or a file of the user's is a system of its own, too.
@@ -459,14 +467,9 @@ bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image, pb:
     if (!source.kernel().empty()) spec.mutable_qemu()->set_kernel(source.kernel());
     if (!source.initrd().empty()) spec.mutable_qemu()->set_initrd(source.initrd());
     if (!source.append().empty() && !has_append) spec.mutable_qemu()->set_append(source.append());
-    spec.set_boots_own_disk(!source.kernel().empty() || image.firmware() == pb::FIRMWARE_BIOS);
+    spec.set_boots_own_disk(!source.kernel().empty() || image.firmware() == pb::FIRMWARE_BIOS ||
+                            image.firmware() == pb::FIRMWARE_BOTH);
     return true;
-  }
-  if (image.firmware() == pb::FIRMWARE_UEFI) {
-    refuse(answer, errc::unsupported,
-           label(image) + " has a system that needs UEFI, which VMs do not have",
-           "`image list` has others; with --kernel FILE a VM boots a kernel of its node");
-    return false;
   }
   // Without a system it is a disk of data.
   spec.set_boots_own_disk(image.firmware() != pb::FIRMWARE_NONE);
@@ -477,9 +480,10 @@ void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image) {
   begin_as(*vm.mutable_disks(0), image.files(0));
   for (const auto& file : image.files()) {
     if (file.disk().empty()) continue;
+    if (is_firmware(file) && firmware_disk_of(vm) != nullptr) continue;
     auto& disk = *vm.add_disks();
-    disk.set_name(disk_name(w, image, file, vm.spec()));
-    disk.set_bytes(file.disk_bytes());
+    disk.set_name(is_firmware(file) ? file.disk() : disk_name(w, image, file, vm.spec()));
+    disk.set_bytes(is_firmware(file) ? firmware_disk_bytes : file.disk_bytes());
     disk.set_id(made_disk_id(w.applied, w.time_ms, disk.name()));
     begin_as(disk, file);
   }

@@ -9,6 +9,7 @@
 #include "messages/limits.hpp"
 #include "messages/machines.hpp"
 #include "messages/vm_copies.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/state/reasons.hpp"
@@ -71,7 +72,8 @@ std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& 
     const pb::Node& node = *n.facts;
     const auto is_met = [&](const pb::Constraint& c) { return satisfies(node.labels(), c); };
     if (!node.removed() && !node.qemu().cpus().empty() && has_cpu(node, spec.cpu()) &&
-        node.accelerator() == home.accelerator() && node.qemu().vendor() == home.qemu().vendor() &&
+        has_firmware(node, spec) && node.accelerator() == home.accelerator() &&
+        node.qemu().vendor() == home.qemu().vendor() &&
         n.capacity.memory_bytes >= spec.memory_bytes() &&
         std::ranges::all_of(spec.placement().constraints(), is_met))
       out.push_back(&node.qemu());

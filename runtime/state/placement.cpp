@@ -101,6 +101,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   out.append(reinterpret_cast<const char*>(options.homes.data()), options.homes.size_bytes());
   out += name;
   out += spec.cpu();
+  out += static_cast<char>(spec.firmware());
   for (const auto& p : spec.ports()) out += port_name(p.host());  // each begins with a '/'
   out += spec.tenant();
   const auto at = out.size();

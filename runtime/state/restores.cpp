@@ -63,6 +63,7 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   out.set_backend(pb::BACKEND_QEMU);
   out.set_vcpus(had.vcpus());
   out.set_cpu(had.cpu());
+  out.set_firmware(had.firmware());
   out.set_memory_bytes(had.memory_bytes());
   out.set_disk_bytes(had.disk_bytes());
   out.set_boots_own_disk(had.boots_own_disk());

@@ -9,6 +9,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/placement.hpp"
@@ -154,7 +155,7 @@ bool can_be_copied(const pb::VmSpec& s) noexcept {
   return s.backend() != pb::BACKEND_PROCESS && s.qemu().disk_image().empty();
 }
 
-checked check_copies(const pb::VmSpec& s) {
+checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
   constexpr std::uint32_t lag_max = 300;
   if (s.copy_lag_seconds() > lag_max)
     return invalid("copies may be " + std::to_string(s.copy_lag_seconds()) + " s behind, at most " +
@@ -165,7 +166,8 @@ checked check_copies(const pb::VmSpec& s) {
   if (s.copies() > copies_max)
     return invalid("copies is " + std::to_string(s.copies()) + ", at most " +
                    std::to_string(copies_max));
-  if (s.disk_bytes() == 0 && s.image().empty())
+  if (s.disk_bytes() == 0 && s.image().empty() &&
+      !(level >= firmware_level && wants_firmware_disk(s)))
     return invalid("there is no disk to be copied", "give --disk SIZE, or leave --copies out");
   if (can_be_copied(s)) return {};
   return invalid(s.backend() == pb::BACKEND_PROCESS
@@ -202,7 +204,8 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
   return check_images(s.qemu())
       .and_then([&] { return check_command(s.process()); })
       .and_then([&] { return check_times(s); })
-      .and_then([&] { return check_copies(s); })
+      .and_then([&] { return check_copies(s, level); })
+      .and_then([&] { return level < firmware_level ? checked{} : check_firmware(s); })
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return level < health_level ? checked{} : check_health(s); })
       .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
@@ -234,7 +237,10 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
     else if (!s.process().argv().empty())
       s.set_backend(pb::BACKEND_PROCESS);
   }
-  if (level != 0 && s.copies() == 0 && s.disk_bytes() != 0) s.set_copies(usual_copies(s));
+  const bool has_firmware_disk = level >= firmware_level && wants_firmware_disk(s);
+  if (has_firmware_disk && s.backend() == pb::BACKEND_AUTO) s.set_backend(pb::BACKEND_QEMU);
+  if (level != 0 && s.copies() == 0 && (s.disk_bytes() != 0 || has_firmware_disk))
+    s.set_copies(usual_copies(s));
 }
 
 tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "messages/vm_copies.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/identity.hpp"
 #include "runtime/state/level.hpp"
@@ -18,10 +20,11 @@ constexpr std::array<std::uint32_t, 8> changeable{
     spec::kNotPreemptibleFieldNumber, spec::kStopTimeoutSecondsFieldNumber};
 
 /// From set_all_level on.
-constexpr std::array<std::uint32_t, 9> changeable_too{
-    spec::kCpuFieldNumber,     spec::kAfterFieldNumber,          spec::kQemuFieldNumber,
-    spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber, spec::kNicsFieldNumber,
-    spec::kPublishFieldNumber, spec::kHealthFieldNumber,         spec::kOnHostStopFieldNumber};
+constexpr std::array<std::uint32_t, 10> changeable_too{
+    spec::kFirmwareFieldNumber,  spec::kCpuFieldNumber,     spec::kAfterFieldNumber,
+    spec::kQemuFieldNumber,      spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber,
+    spec::kNicsFieldNumber,      spec::kPublishFieldNumber, spec::kHealthFieldNumber,
+    spec::kOnHostStopFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -143,6 +146,11 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   const auto anew = [&](int field) { return has_field(request.fields(), field); };
   if (anew(spec::kCopiesFieldNumber)) to.set_copies(from.copies());
   if (anew(spec::kCopyLagSecondsFieldNumber)) to.set_copy_lag_seconds(from.copy_lag_seconds());
+  if (anew(spec::kFirmwareFieldNumber)) {
+    to.set_firmware(from.firmware());
+    // The copies were those of its variables.
+    if (disk_bytes_of(to) == 0 && !wants_firmware_disk(to) && from.copies() == 0) to.clear_copies();
+  }
   // Nothing can be behind where there is one copy.
   if (to.copies() <= 1 && from.copy_lag_seconds() == 0) to.clear_copy_lag_seconds();
   if (anew(spec::kCpuFieldNumber)) to.set_cpu(from.cpu());

@@ -7,6 +7,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/feasibility.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/identity.hpp"
 #include "runtime/state/images.hpp"
 #include "runtime/state/level.hpp"
@@ -151,6 +152,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   pb::Image image;
   if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
   if (!decide_boot(w, spec, image, answer)) return false;
+  if (!decide_firmware(w, spec, image, answer)) return false;
   // What is put back from a backup has had its first boot.
   if (w.level() >= seed_level && !spec.image().empty() && !image.passing())
     spec.mutable_first_boot();
@@ -193,6 +195,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   name_files_of(w, create, vm);
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
   if (!spec.image().empty()) begin_as(w, vm, image);
+  give_firmware_disk(w, vm);
   if (!returns) return true;
   former.take_hardware_addresses(vm);
   if (former.is_same_machine(spec.tenant())) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "messages/doubt.hpp"
+#include "messages/firmware.hpp"
 #include "messages/removals.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
@@ -237,7 +238,7 @@ std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except) {
 
 bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept {
   const bool is_given_away = disk.leaving() && vm.desired() == pb::DESIRED_DELETED;
-  return disk.image().empty() && (vm.keep_disks() || is_given_away);
+  return disk.image().empty() && !is_firmware(disk) && (vm.keep_disks() || is_given_away);
 }
 
 std::vector<std::string> file_ids(const pb::Vm& vm) {

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "messages/firmware.hpp"
 #include "runtime/state/fleet.hpp"
 
 namespace blixard::state {
@@ -37,7 +38,8 @@ std::vector<std::string> attached_to(const pb::Vm* vm) {
   std::vector<std::string> out;
   if (vm == nullptr) return out;
   for (const auto& disk : vm->disks())
-    if (!disk.name().empty()) out.push_back(disk_key(vm->spec().tenant(), disk.name()));
+    if (!disk.name().empty() && !is_firmware(disk))
+      out.push_back(disk_key(vm->spec().tenant(), disk.name()));
   return out;
 }
 

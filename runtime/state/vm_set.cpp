@@ -27,6 +27,7 @@
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/events.hpp"
 #include "runtime/state/feasibility.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
@@ -145,7 +146,7 @@ reason change_between(pb::Vm old, pb::Vm next) {
 bool is_of_placement(const objection& o) noexcept {
   return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
          o.kind == objection_kind::label || o.kind == objection_kind::backend ||
-         o.kind == objection_kind::cpu;
+         o.kind == objection_kind::firmware || o.kind == objection_kind::cpu;
 }
 
 /// False: a process would get a kernel, or a virtual machine a command.
@@ -396,7 +397,7 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
   if (!old) return no_such_vm(answer, tenant, request.name());
   pb::Vm next = *old;
   if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
-      !choose_cpu(request, next, answer))
+      !change_firmware(*this, request, *old, next, answer) || !choose_cpu(request, next, answer))
     return;
   const auto& to = next.spec();
   const demand more{to.tenant(),

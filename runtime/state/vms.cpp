@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "messages/doubt.hpp"
+#include "messages/firmware.hpp"
 #include "messages/labels.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
@@ -377,7 +378,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());
   if (attached_stay && !vm->has_test())
     for (auto& disk : *next.mutable_disks())
-      disk.set_leaving(!disk.name().empty() && !is_still_an_image(disk));
+      disk.set_leaving(!disk.name().empty() && !is_firmware(disk) && !is_still_an_image(disk));
   if (how.now()) next.clear_trashing();
   if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
   enter(next, now(), pb::PHASE_DELETING);

@@ -2,7 +2,7 @@ blixard_library(vm
   SOURCES agent.cpp at_rest.cpp disks.cpp disks_trash.cpp firmware.cpp host.cpp host_stop.cpp image.cpp last_run.cpp launch.cpp
     lifecycle.cpp part.cpp part_agent.cpp part_disks.cpp part_guard.cpp part_qemu.cpp part_reports.cpp part_size.cpp part_snapshots.cpp
     part_start.cpp qemu.cpp qemu_shape.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
-    uefi_variables.cpp
+    firmware_disk.cpp keys_of_2023.cpp ovmf.cpp uefi_variables.cpp
     guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
     memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp

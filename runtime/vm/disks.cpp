@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "messages/limits.hpp"
 #include "messages/removals.hpp"
 #include "messages/uuid.hpp"
@@ -503,9 +504,10 @@ tl::expected<void, error> vm_store::remove(const vm_files& files) {
       !files.keeps_folder && !is_foreign(directory, files))
     paths.push_back(directory);
   const auto stays = [&](const std::string& disk) {
-    return files.keeps_disks || std::ranges::any_of(files.attached, [&](const attached_disk& a) {
-             return a.leaves && a.id == disk;
-           });
+    const auto named = std::ranges::find(files.attached, disk, &attached_disk::id);
+    if (named == files.attached.end()) return files.keeps_disks;
+    return named->name == firmware_disk_name ? files.goes_to_trash
+                                             : files.keeps_disks || named->leaves;
   };
   for (const auto& disk : files.disks)
     if (!stays(disk)) paths.push_back(data_dir_ + "/disks/" + disk);

@@ -81,11 +81,10 @@ pb::Firmware firmware_of(std::string_view head) {
   if (head.size() < sector) return pb::FIRMWARE_NONE;
   const bool is_boot_sector = stands_at(head, sector - 2, "\x55\xaa");
   const bool has_code = is_boot_sector && head[0] != '\0';
-  if (has_code && stands_at(head, 32769, "CD001"))
-    return pb::FIRMWARE_BIOS;  // made for sticks, too
+  const bool is_cd = stands_at(head, 32769, "CD001");  // with boot code: made for sticks, too
   const auto found = is_boot_sector ? partitions_of(head) : partitions{};
-  if (has_code && (!found.gpt || !found.efi || found.bios)) return pb::FIRMWARE_BIOS;
-  return found.gpt || found.efi ? pb::FIRMWARE_UEFI : pb::FIRMWARE_NONE;
+  if (!found.efi) return has_code ? pb::FIRMWARE_BIOS : pb::FIRMWARE_NONE;
+  return has_code && (!found.gpt || found.bios || is_cd) ? pb::FIRMWARE_BOTH : pb::FIRMWARE_UEFI;
 }
 
 std::string head_of_disk(const std::string& path, std::string_view format) {

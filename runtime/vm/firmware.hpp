@@ -1,11 +1,9 @@
 // What starts a machine from a disk, by its first sectors: nothing is mounted.
 //
-//   boot code in the first sector                        a BIOS
-//   GPT without it, or with an EFI partition, whatever   UEFI, unless a partition is a BIOS's
-//   code an earlier system has left there
-//   neither                                              nothing: it is a disk of data
-//
-// VMs have a BIOS. Most images for clouds start by both.
+//   boot code in the first sector   a BIOS
+//   an EFI partition                UEFI, whatever code an earlier system has left before a GPT
+//   these, and a BIOS's partition   both, as most images for clouds
+//   neither                         nothing: it is a disk of data
 #pragma once
 
 #include <cstddef>

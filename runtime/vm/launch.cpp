@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "messages/identity.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
@@ -16,6 +17,7 @@
 #include "runtime/vm/firmware.hpp"
 #include "runtime/vm/host.hpp"
 #include "runtime/vm/image.hpp"
+#include "runtime/vm/ovmf.hpp"
 #include "runtime/vm/qemu.hpp"
 #include "runtime/vm/qemu_offer.hpp"
 #include "runtime/vm/resize.hpp"
@@ -45,8 +47,10 @@ void leave_room(qemu_request& r, unsigned address_bits) {
   r.vcpus_max = r.vcpus;
   r.memory_max_bytes = r.memory_bytes;
   if (is_microvm(r)) return;
-  r.vcpus_max = std::max(
-      r.vcpus, std::min({r.vcpus * times, std::thread::hardware_concurrency(), vcpus_max}));
+  // A guest with secure boot has hung when it got a processor.
+  if (!r.secure_boot)
+    r.vcpus_max = std::max(
+        r.vcpus, std::min({r.vcpus * times, std::thread::hardware_concurrency(), vcpus_max}));
   if (r.memory_bytes < lies_high_bytes) return;
   const auto block = memory_block_of(r.memory_bytes);
   const auto most =
@@ -144,7 +148,7 @@ tl::expected<void, error> add_disks(launch_plan& plan, qemu_request& r, const pb
     if (!disk) return tl::unexpected(disk.error());
     r.disks.push_back({std::move(*disk), {}});
   }
-  if (disk_bytes_of(vm.spec()) > own_bytes) {
+  if (disk_bytes_of(vm.spec()) > own_bytes || firmware_disk_of(vm) != nullptr) {
     auto disks = context.attached_disks();
     if (!disks) return tl::unexpected(disks.error());
     r.disks.insert(r.disks.end(), disks->begin(), disks->end());
@@ -168,14 +172,28 @@ bool has_boot_code(std::string_view head) {
 }
 
 tl::unexpected<error> needs_uefi() {
-  return tl::unexpected(
-      make_error(errc::unsupported, "its disk has a system that needs UEFI, which VMs do not have",
-                 "use an image that also boots with a BIOS, or give the VM a --kernel"));
+  return tl::unexpected(make_error(errc::unsupported,
+                                   "its disk starts only with UEFI, and it has a BIOS",
+                                   "stop it, and give it --firmware uefi: see `help vm set`"));
 }
 
 tl::unexpected<error> boots_nothing() {
   return tl::unexpected(make_error(errc::unsupported, "its disk has no boot code",
                                    "restore a snapshot or a backup, or give it a --kernel"));
+}
+
+/// Whether the VM's firmware starts from the disk that begins so. Errors: it is to, and cannot.
+/// Another system in its place is nothing that anybody has asked for.
+tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& spec) {
+  const auto needs = firmware_of(head);
+  if (is_uefi(spec))  // which says itself where it finds nothing
+    return spec.boots_own_disk() || needs == pb::FIRMWARE_UEFI || needs == pb::FIRMWARE_BOTH;
+  if (!spec.boots_own_disk()) return has_boot_code(head);
+  // Who asks for a BIOS knows better than we what that code is good for.
+  const bool insists = spec.firmware() == pb::FIRMWARE_BIOS && has_boot_code(head);
+  if (needs == pb::FIRMWARE_UEFI && !insists) return needs_uefi();
+  if (!has_boot_code(head)) return boots_nothing();
+  return true;
 }
 
 /// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
@@ -211,10 +229,12 @@ void note_machine(launch_plan& plan, const qemu_request& r) {
   for (const auto& disk : r.disks) {
     const auto folder = disk.path.substr(0, disk.path.rfind('/'));
     plan.disks.push_back(folder.substr(folder.rfind('/') + 1));
-    if (!disk.name.empty() && !is_microvm(r)) plan.ports.push_back(disk.id);
+    if (!disk.name.empty() && disk.name != firmware_disk_name && !is_microvm(r))
+      plan.ports.push_back(disk.id);
   }
   plan.ports.resize(plan.ports.size() + r.free_ports);
   plan.accelerator = r.accelerator;
+  plan.uefi = !r.uefi_code.empty();
   plan.guard_qmp = true;  // qemu_argv() sees to it
   plan.vcpus = r.vcpus;
   plan.memory_bytes = r.memory_bytes;
@@ -262,6 +282,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   r.append = spec.qemu().append();
   r.disk_image = absolute(spec.qemu().disk_image());
   if (auto added = add_ports(r, spec); !added) return added;
+  if (auto chosen = choose_firmware(vm, r); !chosen) return chosen;
   // What a snapshot was taken of may have had its system from elsewhere.
   const bool may_boot_from_disk = r.kernel.empty() && !spec.image().empty();
   if (may_boot_from_disk)
@@ -270,10 +291,9 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
     r.boots_from_disk = !context.incoming->kernel;  // whatever its guest has written since
   } else if (may_boot_from_disk) {
     const auto head = r.disks.empty() ? std::string{} : head_of_disk(r.disks.front().path, "raw");
-    // Another system in its place is nothing that anybody has asked for.
-    if (spec.boots_own_disk() && firmware_of(head) == pb::FIRMWARE_UEFI) return needs_uefi();
-    r.boots_from_disk = has_boot_code(head);
-    if (spec.boots_own_disk() && !r.boots_from_disk) return boots_nothing();
+    const auto starts = starts_from(head, spec);
+    if (!starts) return tl::unexpected(starts.error());
+    r.boots_from_disk = *starts;
   }
   if (auto chosen = choose_kernel(plan, r, context); !chosen) return chosen;
   if (auto there = check_qemu_files(r); !there)
@@ -286,12 +306,14 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
       if (disk.image() == spec.qemu().disk_image()) known = disk.format();
     if (auto chosen = choose_format(facts, spec, r.disk_image, known); !chosen) return chosen;
     r.disk_format = facts.image_format;
-    if (r.kernel.empty() &&
+    if (r.kernel.empty() && spec.firmware() == pb::FIRMWARE_UNKNOWN &&
         firmware_of(head_of_disk(r.disk_image, r.disk_format)) == pb::FIRMWARE_UEFI)
       return needs_uefi();
   }
   if (!may_boot_from_disk)
     if (auto found = add_disks(plan, r, vm, context); !found) return found;
+  if (context.incoming == nullptr)
+    if (auto prepared = prepare_variables(vm, r); !prepared) return prepared;
   if (auto added = add_seed(r, vm, context); !added) return added;
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));

@@ -115,6 +115,12 @@ pb::VmReport_One vm_reports::all() const {
 
 words::reason vm_reports::why_it_is_so(bool host_stops) const {
   auto why = host_stops ? words::said(vm_.state.reason) : vm_.life.why();
+  if (!host_stops && vm_.state.trouble != boot_trouble::none &&
+      (vm_.life.now() == condition::starting ||
+       (vm_.is_up() && why.code() == words::reason::NOTHING)))
+    why = words::make_reason(vm_.state.trouble == boot_trouble::loader_refused
+                                 ? words::reason::LOADER_REFUSED
+                                 : words::reason::NOTHING_TO_BOOT);
   if (why.code() == words::reason::NOTHING && vm_.lives()) why = words::said(vm_.state.copies);
   const bool says_nothing = why.code() == words::reason::NOTHING && vm_.lives();
   if (says_nothing && vm_.wanted && is_stand_in(*vm_.wanted, vm_.context())) why = why_stand_in();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/cluster.pb.h"
+#include "messages/firmware.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/disk_copies.hpp"
 #include "runtime/guard/qemu_names.hpp"
@@ -62,6 +63,9 @@ std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
   };
   add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
   for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
+  // Last, since it has no device: see make().
+  std::stable_partition(out.begin(), out.end(),
+                        [](const auto& d) { return d.name != firmware_disk_name; });
   return out;
 }
 
@@ -112,7 +116,8 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
         {node, "/machine/peripheral/disk-" + node + (microvm ? "" : "/virtio-backend")});
   };
   add("scratch");
-  for (const auto& disk : vm_.files.attached) add(node_of_disk(disk.id));
+  for (const auto& disk : vm_.files.attached)
+    if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
   disk_snapshot::guest guest;
   guest.execute = qemu_.executor();
   if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };

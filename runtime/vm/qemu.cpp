@@ -8,11 +8,13 @@
 #include <charconv>
 #include <set>
 
+#include "messages/firmware.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/qemu_names.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/guard/tap.hpp"
+#include "runtime/vm/ovmf.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -30,8 +32,9 @@ bool has_control_characters(std::string_view text) {
 }
 
 tl::expected<void, error> check(const qemu_request& r) {
-  for (const auto* text : {&r.binary, &r.name, &r.uuid, &r.kernel, &r.initrd, &r.append,
-                           &r.disk_image, &r.disk_format, &r.seed, &r.machine, &r.cpu})
+  for (const auto* text :
+       {&r.binary, &r.name, &r.uuid, &r.kernel, &r.initrd, &r.append, &r.disk_image, &r.disk_format,
+        &r.seed, &r.uefi_code, &r.machine, &r.cpu})
     if (has_control_characters(*text))
       return tl::unexpected(invalid("control characters in a QEMU argument"));
   for (const auto& disk : r.disks)
@@ -128,19 +131,25 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     add_disk(argv, "disk0", r.disk_image, r.disk_format);
     add_device(argv, "disk0", {}, microvm);
   }
-  const auto attached = static_cast<std::size_t>(
-      std::ranges::count_if(r.disks, [](const qemu_disk& disk) { return !disk.name.empty(); }));
+  const auto attached =
+      static_cast<std::size_t>(std::ranges::count_if(r.disks, [](const qemu_disk& disk) {
+        return !disk.name.empty() && disk.name != firmware_disk_name;
+      }));
   if (!microvm)
     add_ports(argv, r.disk_ports.empty() ? attached + r.free_ports : r.disk_ports.size());
   int socket = guard_monitor_fd;
   std::size_t port = 0;
   for (const auto& disk : r.disks) {
     const bool comes_and_goes = !disk.name.empty();
-    const std::string node = comes_and_goes ? node_of_disk(disk.id) : "scratch";
+    const bool is_firmware_disk = disk.name == firmware_disk_name;
+    const std::string node = is_firmware_disk ? firmware_node
+                             : comes_and_goes ? node_of_disk(disk.id)
+                                              : "scratch";
     if (r.copied)
       add_copied_disk(argv, node, disk.path, ++socket, r.incoming);
     else
       add_disk(argv, node, disk.path, "raw");
+    if (is_firmware_disk) continue;
     if (comes_and_goes && !r.disk_ports.empty())
       port =
           static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
@@ -239,7 +248,7 @@ void add_kernel(arguments& argv, const qemu_request& r) {
 }  // namespace
 
 bool is_microvm(const qemu_request& r) noexcept {
-  return r.accelerator == "kvm" && !r.kernel.empty();
+  return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty();
 }
 
 std::uint64_t memory_within(unsigned address_bits) noexcept {
@@ -318,6 +327,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"};
   if (!r.kernel.empty()) add_kernel(argv, r);
   add_disks(argv, r, microvm);
+  add_uefi(argv, r);
   if (r.user_network || !r.ports.empty()) add_network(argv, r.ports, microvm);
   add_taps(argv, r, microvm);
   add_loose_cards(argv, r, microvm);

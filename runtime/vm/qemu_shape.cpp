@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/firmware.hpp"
 #include "runtime/vm/qemu.hpp"
 
 namespace blixard::vm {
@@ -58,7 +59,8 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
   if (here.kernel != shape.kernel || here.seed != shape.seed)
     return differs("the guest has booted in another way than it would now");
   const auto has_port = [&](const std::string& disk) {
-    return is_microvm(r) || std::ranges::count(shape.disk_ports, disk) == 1;
+    return is_microvm(r) || std::ranges::count(shape.disk_ports, disk) == 1 ||
+           std::ranges::find(r.disks, disk, &qemu_disk::id)->name == firmware_disk_name;
   };
   if (here.disk_image != shape.disk_image || here.own_disk != shape.own_disk ||
       !std::ranges::is_permutation(here.attached, shape.attached) ||

@@ -221,7 +221,7 @@ void disk_snapshot::freeze() {
 }
 
 void disk_snapshot::settle() {
-  if (!guest_.stand_still || places_.size() < 2) return take();
+  if (!guest_.stand_still || facts_.disks.size() < 2) return take();
   holds_ = true;
   guest_.stand_still(true);
   hold_until_ms_ = guest_.now_ms() + settle_max_ms;
@@ -246,9 +246,24 @@ void disk_snapshot::take() {
   for (std::size_t i = 0; i < places_.size(); ++i)
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
+    if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
     let_go();
     run(copies(), 0, true, [this] { enter(stage::copying, 0); });
   });
+}
+
+tl::expected<void, error> disk_snapshot::copy_small_disks() {
+  for (std::size_t i = places_.size(); i < facts_.disks.size(); ++i) {
+    auto& disk = facts_.disks[i];
+    auto bytes = read_file(disk.file, disk.bytes);
+    if (!bytes) return tl::unexpected(bytes.error());
+    bytes->resize(bytes->find_last_not_of('\0') + 1);  // the rest is a hole
+    disk.file = file_of(order_.target, i);
+    if (auto written = write_file(disk.file, *bytes, false); !written) return written;
+    if (::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
+      return tl::unexpected(system_error("cannot size " + disk.file));
+  }
+  return {};
 }
 
 void disk_snapshot::let_go() {
@@ -325,7 +340,7 @@ void disk_snapshot::tell() {
   const auto done = std::exchange(order_.done, nullptr);
   if (!done) return;
   const bool failed = failure_.code != errc::ok;
-  for (std::size_t i = 0; i < places_.size(); ++i) {
+  for (std::size_t i = 0; i < facts_.disks.size(); ++i) {
     ::unlink(file_of(order_.saved, i).c_str());
     if (failed) ::unlink(file_of(order_.target, i).c_str());
   }

@@ -110,7 +110,7 @@ TEST_F(images, are_booted_with_a_seed_also_where_nothing_is_asked_for) {
   EXPECT_FALSE(f.create(spec).vm().spec().has_first_boot()) << "it begins as no image";
 }
 
-TEST_F(images, that_need_uefi_are_refused_and_no_other_system_boots_instead) {
+TEST_F(images, with_a_system_boot_it_and_no_other_one_instead) {
   if (testing::tested_level() < own_system_level) GTEST_SKIP() << "there the default guest boots";
   const auto add_with = [&](const std::string& name, char hash, pb::Firmware firmware) {
     pb::Command c;
@@ -126,10 +126,6 @@ TEST_F(images, that_need_uefi_are_refused_and_no_other_system_boots_instead) {
   };
   ASSERT_EQ(code_of(add_with("windows", 'w', pb::FIRMWARE_UEFI)), errc::ok);
   ASSERT_EQ(code_of(add_with("data", 'd', pb::FIRMWARE_NONE)), errc::ok);
-  const auto refused = create("windows");
-  EXPECT_EQ(code_of(refused), errc::unsupported);
-  EXPECT_EQ(refused.message(),
-            "image 'windows' has a system that needs UEFI, which VMs do not have");
   ASSERT_EQ(code_of(create("data")), errc::ok) << "it is a disk of data";
   EXPECT_FALSE(f.vm("web").spec().boots_own_disk());
   f.act("web", pb::VM_DELETE);

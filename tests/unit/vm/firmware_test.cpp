@@ -61,8 +61,8 @@ TEST(firmware, is_told_by_boot_code_and_partitions) {
        pb::FIRMWARE_NONE},
       {"partitions alone", disk{}.with_mark().bytes, pb::FIRMWARE_NONE},
       {"an installed system with an MBR", disk{}.with_code().bytes, pb::FIRMWARE_BIOS},
-      {"an image for clouds", disk{}.with_code().with_gpt({grub, efi}).bytes, pb::FIRMWARE_BIOS},
-      {"a GPT alone", disk{}.with_gpt({}).bytes, pb::FIRMWARE_UEFI},
+      {"an image for clouds", disk{}.with_code().with_gpt({grub, efi}).bytes, pb::FIRMWARE_BOTH},
+      {"a GPT alone", disk{}.with_gpt({}).bytes, pb::FIRMWARE_NONE},
       {"installed by UEFI", disk{}.with_gpt({efi}).bytes, pb::FIRMWARE_UEFI},
       {"the same over an old MBR, as Windows leaves it", disk{}.with_code().with_gpt({efi}).bytes,
        pb::FIRMWARE_UEFI},
@@ -74,7 +74,7 @@ TEST(firmware, is_told_by_boot_code_and_partitions) {
          d.put(32769, "CD001");
          return d.bytes;
        }(),
-       pb::FIRMWARE_BIOS},
+       pb::FIRMWARE_BOTH},
   };
   for (const auto& r : rows) EXPECT_EQ(firmware_of(r.head), r.needs) << r.what;
 }

@@ -448,8 +448,10 @@ TEST(words, there_are_some_for_every_code) {
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
   for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
-  for (int code = reason::LACKS_FIRMWARE; code <= reason::RESETS_VARIABLES; ++code)
-    known.insert(code);  // the texts: tests/unit/state/firmware_test.cpp
+  for (int code = reason::LACKS_FIRMWARE; code <= reason::RESETS_VARIABLES; ++code) {
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);  // the texts: the tests of firmware
+  }
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {

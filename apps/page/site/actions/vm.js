@@ -25,6 +25,7 @@ export const edit = vm => openForm('vm set', {
   current: {
     vcpus: vm.vcpus,
     cpu: vm.cpu?.wanted ?? '',
+    firmware: vm.firmware,
     memory: sizeFlag(vm.memory_bytes),
     disk: vm.disk_bytes ? sizeFlag(vm.disk_bytes) : '',
     node: hostName(vm.placement.node) || 'any',

@@ -47,6 +47,7 @@ function settings(vm) {
   return card('Settings', null, pairs([
     ['Size', each([sizeText(vm), runsAs && runsAs !== sizeText(vm) && h('small', `${runsAs} until its next start`)])],
     ['CPU', vm.cpu && each([vm.cpu.model || vm.cpu.wanted, vm.cpu.model === 'host' && h('small', 'cannot move live')])],
+    ['Firmware', { bios: 'BIOS', uefi: 'UEFI', secure: 'UEFI with secure boot' }[vm.firmware]],
     ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
     ['Program', vm.command.length > 0 && h('code', vm.command.map(quoted).join(' '))],
     ['Labels', labelLinks(vm.labels)],

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""VMs with UEFI: their variables go wherever their disks go, and what does not boot says why."""
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import efi_guest  # noqa: E402
+from harness import Case, eventually, main  # noqa: E402
+
+NODE = ("--backend", "qemu", "--disk", "10G", "--memory", "4G")
+BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+FIRMWARE_DISK_BYTES = 4 << 20
+
+
+def setUpModule():
+    efi_guest.need()
+
+
+class Firmware(Case):
+    def begin(self, nodes, place=efi_guest.USUAL_PLACE):
+        self.nodes = self.cluster(nodes, *NODE)
+        eventually("the cluster knows UEFI", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), place)
+        return self.nodes[0].ok("image", "add", "system", str(disk))
+
+    def vm(self, name):
+        return self.nodes.ok("vm", "show", name)
+
+    def said(self, name):
+        code, answer = self.nodes.ctl("vm", "logs", name, "-n", "100000")
+        return efi_guest.said(answer["result"]["lines"]) if code == 0 else []
+
+    def counts(self, name, beyond=0):
+        return eventually(lambda: f"{name} counts: {self.vm(name)}",
+                          lambda: max(said := self.said(name), default=0) > beyond and said, BOOT_SECONDS)
+
+    def says(self, name, reason):
+        eventually(lambda: f"{name} says why: {self.vm(name)}", lambda: reason in self.vm(name)["reason"], BOOT_SECONDS)
+
+    def is_copied(self, name):
+        eventually(lambda: f"its disks have copies: {self.vm(name)}",
+                   lambda: [c["state"] for c in self.vm(name)["disks"][0]["copies"]] == ["sync", "sync"])
+
+    def stop(self, name):
+        self.nodes.ok("vm", "stop", name, "--force")
+        self.nodes.ok("wait", "vm", name, "--for=stopped")
+
+    def refused(self, *words):
+        code, answer = self.nodes.ctl(*words)
+        self.assertNotEqual(code, 0, answer)
+        return answer["error"]
+
+    def firmware_disks(self):
+        return [file for node in self.nodes for file in node.data.glob("disks/*/data")
+                if file.stat().st_size == FIRMWARE_DISK_BYTES]
+
+    def test_variables_follow_the_vm_and_secure_boot_says_what_it_refuses(self):
+        self.assertEqual(self.begin(2)["firmware"], "uefi")
+        self.assertEqual(self.refused("vm", "create", "web", "--image", "system", "--firmware", "bios")["message"],
+                         "image 'system' starts only with UEFI")
+        self.assertEqual(self.nodes.ok("vm", "create", "web", "--image", "system")["firmware"], "uefi")
+        self.assertEqual(self.counts("web")[0], 1)
+        self.is_copied("web")
+        self.assertEqual([d["name"] for d in self.nodes.ok("disk", "list")["disks"]], ["web"])
+        self.assertIn("only while it is stopped", self.refused("vm", "set", "web", "--firmware", "secure")["message"])
+
+        before = self.said("web")[-1]
+        self.nodes.ok("vm", "move", "web", "--to", str(3 - self.vm("web")["node"]), "--live")
+        moved = eventually("the move ends", lambda: (vm := self.vm("web"))["move"] is None and vm["last_move"])
+        self.assertEqual(moved["outcome"], "arrived")
+        self.assertGreater(self.counts("web", before + 1)[0], before)
+        self.is_copied("web")
+
+        before = self.said("web")[-1]
+        self.nodes.ok("snapshot", "create", "web", "good")
+        self.nodes.ok("backup", "create", "web", str(self.folder / "web.qcow2"))
+        self.stop("web")
+
+        self.nodes.ok("vm", "set", "web", "--firmware", "secure")
+        self.nodes.ok("vm", "start", "web")
+        self.says("web", "secure boot refuses its loader")
+        self.is_copied("web")
+        self.stop("web")
+        here, there = (file.read_bytes() for file in self.firmware_disks())
+        self.assertTrue(here == there, "what the node wrote before the start is on the other copy")
+        self.assertIn(b"Windows UEFI CA 2023", here)
+        self.nodes.ok("vm", "delete", "web", "--keep-disk", "--yes")
+        eventually("its variables go with it", lambda: not self.firmware_disks())
+
+        self.nodes.ok("vm", "create", "clone", "--image", "good")
+        self.nodes.ok("backup", "restore", str(self.folder / "web.qcow2"), "again")
+        for name in ("clone", "again"):
+            self.assertGreater(self.counts(name)[0], before, name)
+
+    def test_a_host_without_ovmf_gets_no_such_vm_and_a_disk_without_a_loader_says_so(self):
+        self.begin(1, "/EFI/other/loader.efi")
+        self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.folder)}
+        self.nodes.add()
+        self.nodes.wait_ready().wait_voters()
+        self.assertEqual([self.nodes.ok("node", "show", n)["qemu"]["firmware"] for n in "12"],
+                         [["bios", "uefi", "secure"], ["bios"]])
+        self.assertIn("has no UEFI firmware for VMs",
+                      str(self.nodes.ctl("vm", "create", "web", "--image", "system", "--node", "2")))
+        self.nodes.ok("vm", "create", "web", "--image", "system")
+        self.says("web", "UEFI finds no loader")
+        self.assertEqual([c["node"] for c in self.vm("web")["disks"][0]["copies"]], [1])
+
+
+if __name__ == "__main__":
+    main()
