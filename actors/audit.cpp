@@ -36,6 +36,8 @@ std::string_view program_of(std::string_view word) {
 bool describe_read(const pb::Query& q, pb::Event& note) {
   if (!q.console_write().data().empty())
     return about_vm(q.console_write(), pb::Why::TYPED_ON_CONSOLE, {}, note);
+  if (q.screen().step() == pb::ScreenCall::OPEN)
+    return about_vm(q.screen(), pb::Why::OPENED_SCREEN, {}, note);
   if (const auto& exec = q.guest_exec();
       !exec.argv().empty() && exec.step() == pb::GuestExec::START)
     return about_vm(exec, pb::Why::RAN_IN_GUEST, program_of(exec.argv(0)), note);

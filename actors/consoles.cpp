@@ -63,7 +63,7 @@ void consoles::take(const console_request& r) {
   const auto now = net::monotonic_ns();
   pb::Query q;
   if (r.from.is_late(now) || !parse(q, r.query->body())) return;
-  if (q.has_guest_exec() || q.has_guest_file()) return ask_guest(r, std::move(q));
+  if (q.has_guest_exec() || q.has_guest_file() || q.has_screen()) return ask_guest(r, std::move(q));
   if (q.has_console_write()) {
     const auto typed = vm::type_into(file_of(r.vm, vm::name_of::typed), q.console_write().data());
     return typed ? answer(r, {}) : refuse(r, typed.error());

@@ -4,7 +4,8 @@
 // them, and a client asks for the next piece when it has shown the one before. So no client can
 // hold a VM up, and one that was away goes on where it was.
 //
-// What people want of a guest's agent comes the same way, and is passed on to the supervisor.
+// What people want of a guest's agent or of its screen comes the same way, and is passed on to the
+// supervisor.
 #pragma once
 
 #include <chrono>

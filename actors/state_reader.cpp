@@ -177,6 +177,7 @@ const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
       rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kGuestExec, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kGuestFile, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
       rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
       rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
       rule{q::kTop, uses::data, needs::any_role, &state_reader::about_figures},
@@ -570,8 +571,10 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
   if (q.has_console_write()) is_about(q.console_write());
   if (q.has_guest_exec()) is_about(q.guest_exec());
   if (q.has_guest_file()) is_about(q.guest_file());
+  if (q.has_screen()) is_about(q.screen());
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
-  if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : "it has no console", frame))
+  const char* lacks = q.has_screen() ? "its screen shows nothing" : "it has no console";
+  if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : lacks, frame))
     post(to_.vm,
          console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
 }

@@ -28,6 +28,7 @@
 #include "runtime/shell/driver.hpp"
 #include "runtime/shell/interruption.hpp"
 #include "runtime/shell/jsonl.hpp"
+#include "runtime/shell/viewer.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -133,6 +134,11 @@ int run_one(client::client& client, repl::invocation inv, const std::string& out
                 &inv, inv.value("-o").value_or(output) == "json");
   if (act == action::console) {
     const auto end = shell::run_console(client, inv, {});
+    return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
+  }
+  if (shell::wants_viewer(inv)) {
+    const shell::interruption left;
+    const auto end = shell::run_viewer(client, inv, left.fd(), stderr);
     return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
   }
   inv = repl::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},

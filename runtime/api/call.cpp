@@ -11,6 +11,7 @@
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/procedure.hpp"
+#include "runtime/repl/screen.hpp"
 
 namespace blixard::api {
 namespace {
@@ -36,7 +37,8 @@ class call final : public exchange {
  public:
   call(call_plan plan, repl::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {
-    if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body);
+    const char* type = repl::is_vm_screen(*plan_.by->spec) ? "image/png" : http_file::any_type;
+    if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body, type);
   }
 
   ~call() override {

@@ -40,7 +40,7 @@ void http_file::open(std::string_view name, std::optional<std::uint64_t> bytes) 
   is_open_ = true;
   is_chunked_ = !bytes;
   client_.open_stream(
-      {.content_type = "application/octet-stream",
+      {.content_type = type_,
        .headers =
            (bytes ? "Content-Length: " + std::to_string(*bytes) : "Transfer-Encoding: chunked") +
            "\r\nContent-Disposition: attachment; filename=" + name_for_header(name) +

@@ -21,9 +21,11 @@ struct announced_body {
 class http_file final : public repl::file_stream {
  public:
   static constexpr std::uint64_t silence_max_ms = 20'000;  // of who uploads
+  static constexpr const char* any_type = "application/octet-stream";
 
-  /// `client` outlives it.
-  explicit http_file(client_end& client, announced_body body = {}) : client_(client), body_(body) {}
+  /// `client` outlives it. `type`: of what goes to it.
+  explicit http_file(client_end& client, announced_body body = {}, const char* type = any_type)
+      : client_(client), body_(body), type_(type) {}
 
   [[nodiscard]] std::uint64_t unread() const override { return body_.bytes; }
   [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override;
@@ -45,6 +47,7 @@ class http_file final : public repl::file_stream {
 
   client_end& client_;
   announced_body body_;
+  const char* type_;
   std::string gathered_;  // for the next take()
   awaits awaits_ = awaits::nothing;
   std::uint64_t heard_ms_ = 0;

@@ -6,6 +6,7 @@
 #include "messages/errc.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
+#include "runtime/repl/screen.hpp"
 
 namespace blixard::api {
 namespace {
@@ -122,6 +123,11 @@ json operation_of(const route& r, const result_schemas& results) {
     out["requestBody"] =
         uploads ? json{{"required", true}, {"content", file_content()}} : body_of(r.members);
   out["responses"] = responses_of(r.is, results.of(*r.spec));
+  if (repl::is_vm_screen(*r.spec)) {
+    auto& content = out["responses"]["200"]["content"];
+    content = json{{"image/png", content.front()}};
+    out["responses"]["101"] = {{"description", "asked as a WebSocket: the live screen, in VNC"}};
+  }
   return out;
 }
 

@@ -10,6 +10,7 @@
 #include "runtime/base/suggest.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/repl/build_parts.hpp"
+#include "runtime/repl/screen.hpp"
 #include "runtime/repl/task.hpp"
 
 namespace blixard::api {
@@ -26,7 +27,7 @@ constexpr auto verbs_that_read = std::to_array<std::string_view>(
     {"list", "show", "status", "get", "logs", "explain", "top", "figures", "plan", "digest",
      "stats", "whoami", "metrics", "hotpaths"});
 constexpr auto flags_of_terminals =
-    std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once"});
+    std::to_array<std::string_view>({"-o", "--yes", "--wide", "--follow", "--once", "--open"});
 /// Of `event list`, and no filters.
 constexpr auto flags_of_pages =
     std::to_array<std::string_view>({"-n", "--since", "--wait", "--stale", "--timeout"});
@@ -44,6 +45,7 @@ constexpr auto commands_with_files = std::to_array<with_file>({
     {"cluster backup", route::kind::download, 0},
     {"backup create", route::kind::download, 1},
     {"vm copy", route::kind::download, 1},
+    {"vm screen", route::kind::download, 1},
     {"image add", route::kind::upload, 1},
     {"backup restore", route::kind::upload, 0},
     {"vm copy", route::kind::upload, 0},
@@ -182,7 +184,7 @@ route route_of(const with_file& how) {
 bool has_route_without_file(const command_spec& c) {
   const auto needs_file = [](const repl::arg_spec& a) { return is_local_file(a) && !a.optional; };
   return c.act != action::help && c.act != action::watch && c.act != action::timing &&
-         c.act != action::source && c.act != action::quit &&
+         c.act != action::source && c.act != action::quit && !repl::is_vm_screen(c) &&
          std::ranges::none_of(c.args, needs_file);
 }
 

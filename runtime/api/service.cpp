@@ -9,12 +9,14 @@
 #include "runtime/api/console_socket.hpp"
 #include "runtime/api/event_stream.hpp"
 #include "runtime/api/openapi.hpp"
+#include "runtime/api/screen_socket.hpp"
 #include "runtime/api/transfers.hpp"
 #include "runtime/api/websocket.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/sha256.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/procedure.hpp"
+#include "runtime/repl/screen.hpp"
 
 namespace blixard::api {
 namespace {
@@ -163,6 +165,11 @@ service::begun service::begin_command(const http_request& request, const admitte
   auto wanted =
       by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
   if (!wanted) return refused(wanted.error());
+  if (auto accepted = repl::is_vm_screen(*by.spec) ? websocket::accept(request) : std::nullopt) {
+    auto vm = repl::screen_call_of(wanted->command);
+    if (!vm) return refused(vm.error());
+    return make_screen_socket(std::move(*vm), std::move(*accepted), node, client);
+  }
   // Images and the cluster's state have ways of their own.
   const bool is_call =
       !a.streams() || (by.has_file() && by.spec->group != "image" && by.spec->group != "cluster");

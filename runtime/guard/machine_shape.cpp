@@ -24,9 +24,9 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts
                                    started_index)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
                                    memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
-                                   seed, tpm, windows, copied, user_network, links, loose_cards,
-                                   forwards, more_processors, more_memory, disk_ports, attached,
-                                   cpu_features, run)
+                                   seed, screen, tpm, windows, copied, user_network, links,
+                                   loose_cards, forwards, more_processors, more_memory, disk_ports,
+                                   attached, cpu_features, run)
 
 namespace {
 

@@ -66,6 +66,7 @@ void add_next(const pb::Vm& vm, changes& to) {
   to.add(!next.nics().empty() && (!has_other_macs || addresses_text(then) != addresses_text(vm)),
          "address ", addresses_text(then), addresses_text(vm));
   to.add(has_other_macs, "MAC address ", given_macs_text(then), given_macs_text(vm));
+  if (next.has_screen()) to.say(next.screen() ? "a screen" : "no screen");
   const auto& boots = next.qemu();
   if (next.has_qemu()) {
     to.add(boots.kernel() != has.qemu().kernel(), "kernel ", boots.kernel(), has.qemu().kernel());
@@ -95,6 +96,7 @@ json next_start_json(const pb::Vm& vm) {
   json out = json::object();
   if (next.copies() != 0) out["copies"] = next.copies();
   if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
+  if (next.has_screen()) out["screen"] = next.screen();
   pb::Vm then;
   *then.mutable_nics() = next.nics();
   if (!next.nics().empty()) out["nics"] = nics_json(then);

@@ -7,6 +7,7 @@ namespace blixard::repl {
 
 const noun& vm_noun();
 const noun& guest_noun();
+const noun& screen_noun();
 const noun& disk_noun();
 const noun& trash_noun();
 const noun& network_noun();
@@ -28,10 +29,11 @@ const noun& tool_noun();
 
 const std::vector<const noun*>& nouns() {
   static const std::vector<const noun*> all{
-      &vm_noun(),     &guest_noun(),        &disk_noun(),    &image_noun(), &snapshot_noun(),
-      &backup_noun(), &backup_store_noun(), &policy_noun(),  &trash_noun(), &network_noun(),
-      &rule_noun(),   &node_noun(),         &cluster_noun(), &event_noun(), &task_noun(),
-      &kv_noun(),     &quota_noun(),        &access_noun(),  &token_noun(), &tool_noun()};
+      &vm_noun(),       &screen_noun(), &guest_noun(),        &disk_noun(),    &image_noun(),
+      &snapshot_noun(), &backup_noun(), &backup_store_noun(), &policy_noun(),  &trash_noun(),
+      &network_noun(),  &rule_noun(),   &node_noun(),         &cluster_noun(), &event_noun(),
+      &task_noun(),     &kv_noun(),     &quota_noun(),        &access_noun(),  &token_noun(),
+      &tool_noun()};
   return all;
 }
 

@@ -177,6 +177,8 @@ constexpr std::array rows{
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.stop_timeout_seconds(), t.stop_timeout_seconds());
         }},
+    row{"--screen", [](const vm_spec& a,
+                       const vm_spec& t) { return !a.has_screen() || a.screen() == t.screen(); }},
     row{"--on-host-stop",
         [](const vm_spec& a, const vm_spec& t) { return a.on_host_stop() == t.on_host_stop(); }},
     row{"--port", [](const vm_spec& a, const vm_spec& t) { return has_all(t.ports(), a.ports()); }},

@@ -38,6 +38,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   pb::VmSpec out = vm.spec();
   out.clear_attached_bytes();
   out.clear_boots_own_disk();
+  if (out.screen()) out.clear_screen();  // the new one gets one if it can
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_publish();
@@ -89,7 +90,7 @@ bool has_newer_flags(const invocation& i) {
   if (i.has("--mac") || i.has("--uuid")) return true;
   return std::ranges::any_of(i.flags, [](const auto& flag) {
     return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||
-           flag.first == "--cpu" || flag.first == "--on-host-stop" ||
+           flag.first == "--cpu" || flag.first == "--on-host-stop" || flag.first == "--screen" ||
            flag.first.starts_with("--health");
   });
 }

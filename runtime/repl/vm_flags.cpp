@@ -126,6 +126,11 @@ constexpr std::array all_flags{
     flag_spec{.name = "--stop-timeout",
               .value = "S",
               .help = "seconds to shut down [90]; at most 30 min if its host shuts down"},
+    flag_spec{.name = "--screen",
+              .value = "on|off",
+              .help = "a screen and a mouse [on, if it boots from a disk or a CD]",
+              .kind = completes::choice,
+              .choices = "on|off"},
     flag_spec{.name = "--on-host-stop",
               .value = "WHAT",
               .help = "what it does when its host shuts down [move]",
@@ -242,6 +247,7 @@ constexpr std::array changing_flags{
     health_boot,
     no_health,
     as_created("--stop-timeout"),
+    as_created("--screen"),
     as_created("--on-host-stop"),
     as_created("--kernel"),
     as_created("--initrd"),
@@ -533,6 +539,7 @@ checked fill_after(const invocation& i, pb::VmSpec& spec) {
 
 checked fill_policy(const invocation& i, pb::VmSpec& spec) {
   if (i.has("--no-preempt")) spec.set_not_preemptible(true);
+  if (const auto wanted = i.value("--screen")) spec.set_screen(*wanted == "on");
   if (const auto what = i.value("--on-host-stop")) spec.set_on_host_stop(host_stop_of_name(*what));
   return put_number(i, "--priority", {0, 1000}, [&](auto n) { spec.set_priority(n); })
       .and_then([&] { return fill_after(i, spec); })

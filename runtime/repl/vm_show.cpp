@@ -7,6 +7,7 @@
 #include "messages/identity.hpp"
 #include "messages/vm_copies.hpp"
 #include "messages/vm_health.hpp"
+#include "messages/vm_screen.hpp"
 #include "messages/vm_suspension.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
@@ -378,6 +379,8 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   add_policies(vm, names, f);
   add_image(spec, f);
   f.add("first boot", first_boot_text(spec));
+  if (has_screen(spec))
+    f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
   f.add("address", addresses_text(vm));
   f.add("ipv6", addresses6_text(vm));
   f.add("mac", given_macs_text(vm));
@@ -460,6 +463,7 @@ json vm_json(const pb::Vm& vm) {
       {"restart", restart_json(spec.restart())},
       {"health", health_json(vm)},
       {"stop_timeout_seconds", stop_timeout_of(spec)},
+      {"screen", has_screen(spec)},
       {"on_host_stop", host_stop_name(spec.on_host_stop())},
       {"saved_memory", suspension_json(vm)},
       {"copies", spec.copies()},

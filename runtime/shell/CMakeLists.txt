@@ -1,7 +1,9 @@
 # What runs commands: terminals, lines of JSON, and what waits for answers.
 blixard_library(shell
   SOURCES console.cpp console_link.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp raw_terminal.cpp shell.cpp terminal.cpp typed.cpp
+    screen_link.cpp viewer.cpp
   TOGETHER
+    "screen_link.cpp viewer.cpp"
     "console.cpp console_link.cpp driver.cpp interruption.cpp jsonl.cpp mailbox_port.cpp typed.cpp"
     "raw_terminal.cpp shell.cpp terminal.cpp"
   LINK

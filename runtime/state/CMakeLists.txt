@@ -17,6 +17,6 @@ blixard_library(state
     "backup_view.cpp cover_table.cpp policies.cpp policy_answers.cpp policy_runs.cpp
      policy_sweep.cpp policy_view.cpp"
     "cluster_plan.cpp forecast.cpp rehearsal.cpp start_after.cpp survey.cpp"
-    "access.cpp needs.cpp rights.cpp tokens.cpp"
+    "access.cpp needs.cpp rights.cpp screens.cpp tokens.cpp"
   LINK blixard_base blixard_messages blixard_proto blixard_words)
 target_include_directories(blixard_state SYSTEM PRIVATE ${XXHASH_INCLUDE_DIR})

@@ -281,6 +281,7 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
   if (q.has_console_write()) return names(q.console_write());
   if (q.has_guest_exec()) return names(q.guest_exec());
   if (q.has_guest_file()) return names(q.guest_file());
+  if (q.has_screen()) return names(q.screen());
   const auto& way = q.vm_reach();
   names(way);
   // Of two that are not there the first is named.
@@ -290,6 +291,10 @@ void sees_vm(const tables& t, const pb::Query& q, judge& j) {
 
 void console_write(const tables& t, const pb::Query& q, judge& j) {
   sees_vm(t, q, j);
+  // VNC knows no looking without typing: who may only look gets pictures.
+  if (q.has_screen() && q.screen().step() == pb::ScreenCall::PICTURE) return;
+  if (q.has_screen())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()), "a live screen");
   // No agent runs anything on the host.
   if (q.has_guest_exec())
     return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),

@@ -67,6 +67,7 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   out.set_memory_bytes(had.memory_bytes());
   out.set_disk_bytes(had.disk_bytes());
   out.set_boots_own_disk(had.boots_own_disk());
+  if (had.screen()) out.set_screen(true);
   out.mutable_qemu()->set_append(had.qemu().append());
   if (had.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a drive
   *out.mutable_placement()->mutable_constraints() = had.placement().constraints();

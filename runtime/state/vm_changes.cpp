@@ -160,6 +160,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   if (anew(spec::kPublishFieldNumber)) to.clear_publish();
   drop(*to.mutable_publish(), request.without().publish(), same_port);
   put(*to.mutable_publish(), from.publish(), same_port);
+  if (from.has_screen()) to.set_screen(from.screen());
   change_placement(to, request);
   change_first_boot(to, request);
   change_boot(to, request);

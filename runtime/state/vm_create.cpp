@@ -15,6 +15,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/restores.hpp"
+#include "runtime/state/screens.hpp"
 #include "runtime/state/spec.hpp"
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/text.hpp"
@@ -157,6 +158,10 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (w.level() >= seed_level && !spec.image().empty() && !image.passing())
     spec.mutable_first_boot();
   fill_defaults(spec, w.level());
+  // What is put back from a backup has the devices that it had.
+  if (w.level() >= screens_level && !image.passing() && !create.has_restored() &&
+      !decide_screen(spec, answer))
+    return false;
   if (returns) former.leave_to_others(spec);
   const auto no = [&](errc code, std::string why, std::string hint = {}) {
     refuse(answer, code, std::move(why), std::move(hint));

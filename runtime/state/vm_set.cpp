@@ -37,6 +37,7 @@
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/restores.hpp"
+#include "runtime/state/screens.hpp"
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
@@ -90,6 +91,11 @@ void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
   if (gets.copy_lag_seconds() != has.copy_lag_seconds()) {
     later.set_copy_lag_seconds(gets.copy_lag_seconds());
     gets.set_copy_lag_seconds(has.copy_lag_seconds());
+  }
+  if (gets.screen() != has.screen()) {
+    later.set_screen(gets.screen());
+    gets.clear_screen();
+    if (has.has_screen()) gets.set_screen(has.screen());
   }
   if (!are_same(next.nics(), old.nics())) {
     later.mutable_nics()->Swap(next.mutable_nics());
@@ -337,6 +343,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
     return false;
   }
   if (!sets_all) return true;
+  if (request.spec().screen() && !can_have_screen(to, answer)) return false;
   if (!std::ranges::equal(before.after(), to.after()) &&
       !may_start_after(vms_and_nodes, before, to, answer))
     return false;

@@ -5,11 +5,13 @@ blixard_library(vm
     firmware_disk.cpp keys_of_2023.cpp ovmf.cpp uefi_variables.cpp
     guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
+    part_screen.cpp screen_pictures.cpp screen_viewers.cpp
     memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp
   TOGETHER
     "move_question.cpp part_arrival.cpp part_departure.cpp"
     "guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp"
     "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"
+    "part_screen.cpp screen_pictures.cpp screen_viewers.cpp"
     "agent.cpp firmware.cpp host_stop.cpp image.cpp last_run.cpp vm_record.cpp"
     "host.cpp launch.cpp lifecycle.cpp seed.cpp"
     "part.cpp part_reports.cpp qemu.cpp qemu_shape.cpp snapshot.cpp supervisor.cpp vm_entry.cpp"

@@ -1,4 +1,4 @@
-// What a client wants of a guest's agent, on its way to the supervisor.
+// What a client wants of a guest's agent or of its screen, on its way to the supervisor.
 #pragma once
 
 #include <functional>
@@ -10,7 +10,7 @@
 namespace blixard::vm {
 
 struct guest_request {
-  pb::Query query;  // has guest_exec or guest_file
+  pb::Query query;  // has guest_exec, guest_file or screen
   /// Called once, on the supervisor's thread: with an answer that has only its result.
   std::function<void(tl::expected<pb::Answer, error>)> done;
 };

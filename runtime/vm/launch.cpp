@@ -315,6 +315,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (context.incoming == nullptr)
     if (auto prepared = prepare_variables(vm, r); !prepared) return prepared;
   if (auto added = add_seed(r, vm, context); !added) return added;
+  r.screen = spec.screen() && r.kernel.empty();
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);

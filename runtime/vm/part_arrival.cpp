@@ -68,7 +68,8 @@ tl::expected<void, error> vm_arrival::start(const move_question& offer) {
   shape_ = std::make_shared<const machine_shape>(std::move(*shape));
   for (auto* part : vm_.parts) part->starts();
   if (auto kept = store.keep(vm_.files, vm_.facts); !kept) return kept;
-  for (const char* old : {name_of::state, name_of::qmp, name_of::agent, name_of::errors})
+  for (const char* old :
+       {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
     ::unlink(vm_.path(old).c_str());
   return guard_.start(std::move(*lock), {});
 }

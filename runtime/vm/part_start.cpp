@@ -67,7 +67,7 @@ void vm_start::start_guard(const std::vector<unique_fd>& disk_locks) {
   for (auto* part : vm_.parts) part->starts();
   // Before anything opens a disk: the next start must not ask again what it is.
   if (auto kept = store.keep(vm_.files, vm_.facts); !kept) return fail(kept.error(), false);
-  for (const char* old : {name_of::qmp, name_of::agent, name_of::errors})
+  for (const char* old : {name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
     ::unlink(vm_.path(old).c_str());
   if (auto started = guard_.start(std::move(*lock), disk_locks); !started)
     return fail(started.error(), false);

@@ -15,6 +15,7 @@
 #include "runtime/guard/record.hpp"
 #include "runtime/guard/tap.hpp"
 #include "runtime/vm/ovmf.hpp"
+#include "runtime/vm/screen_devices.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -336,6 +337,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
   // the ISA bus, where it takes no other device's place.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
+  if (r.screen && !microvm) add_screen(argv);
   add_plugged(argv, r);
   if (r.incoming) argv.insert(argv.end(), {"-incoming", "defer"});
   return argv;

@@ -36,6 +36,7 @@ machine_shape shape_of(const qemu_request& r) {
   s.kernel = !r.kernel.empty();
   s.disk_image = !r.disk_image.empty();
   s.seed = !r.seed.empty();
+  s.screen = r.screen;
   s.copied = r.copied;
   s.user_network = r.user_network || !r.ports.empty();
   s.links = r.links;
@@ -74,6 +75,7 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
   r.memory_bytes = shape.memory_bytes;
   r.memory_max_bytes = shape.memory_max_bytes;
   r.user_network = shape.user_network;
+  r.screen = shape.screen;
   r.ports.clear();
   for (const auto& text : shape.forwards) r.ports.push_back(forward_in(text));
   r.more_processors = shape.more_processors;

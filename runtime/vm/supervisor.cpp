@@ -354,7 +354,8 @@ void supervisor::impl::ask_guest(std::uint64_t id, guest_request request, std::u
 void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {
   epoll_event event{};
   event.events = EPOLLIN;
-  if (role == fd_role::agent || role == fd_role::probe) event.events |= EPOLLOUT | EPOLLET;
+  if (role == fd_role::agent || role == fd_role::probe || role == fd_role::screen)
+    event.events |= EPOLLOUT | EPOLLET;
   event.data.u64 = vm << role_bits | static_cast<std::uint64_t>(role);
   if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, fd, &event) != 0)
     log("warn", system_error("epoll_ctl").message);

@@ -13,6 +13,7 @@ vm_entry::~vm_entry() {
   qemu_.close();
   agent_.ended();
   errands_.ended();
+  screen_.ended();
 }
 
 ask_agent vm_entry::asking() {
@@ -192,7 +193,10 @@ void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
 
 void vm_entry::ask_guest(guest_request request, std::uint64_t now_ms) {
   begin(now_ms);
-  errands_.take(std::move(request));
+  if (request.query.has_screen())
+    screen_.take(std::move(request));
+  else
+    errands_.take(std::move(request));
 }
 
 void vm_entry::forget(std::uint64_t now_ms) {

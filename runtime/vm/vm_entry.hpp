@@ -22,6 +22,7 @@
 #include "runtime/vm/part_health.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/part_reports.hpp"
+#include "runtime/vm/part_screen.hpp"
 #include "runtime/vm/part_size.hpp"
 #include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/part_start.hpp"
@@ -126,6 +127,7 @@ class vm_entry {
                           }};
   vm_health health_{vm_, asking(), agent_.channel()};
   guest_errands errands_{vm_, asking()};
+  vm_screen screen_{vm_, qemu_};
   vm_reports reports_{vm_, suspension_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;

@@ -6,6 +6,7 @@ import { go, here, listLink, refine } from './lib/route.js';
 import { h, redraw } from './lib/view.js';
 import { focusConsole } from './parts/console.js';
 import { hasDialog, openDialog } from './parts/dialog.js';
+import { focusDisplay } from './parts/display.js';
 import { openPalette } from './parts/palette.js';
 import { listKey } from './screens/vms.js';
 
@@ -15,7 +16,7 @@ const KEYS = {
   '/': { does: 'find VMs', run: () => searchField().select() },
   c: { does: 'create a VM', run: () => operates() && openCreate() },
   ':': { does: 'run any command', run: openPalette },
-  t: { does: 'type on the console of this VM', run: focusConsole },
+  t: { does: 'type on the console or screen of this VM', run: () => { focusConsole(); focusDisplay(); } },
   1: { does: 'overview', run: () => go('#/') },
   2: { does: 'VMs', run: () => go('#/vms') },
   3: { does: 'hosts', run: () => go('#/hosts') },
@@ -24,7 +25,7 @@ const KEYS = {
   '?': { does: 'this list', run: showKeys },
 };
 const ELSEWHERE = [['↑ ↓', 'move in the list of VMs'], ['Enter', 'open that VM'], ['x', 'choose it'],
-  ['Ctrl ]', 'leave a console']];
+  ['Ctrl ]', 'leave a console or a screen']];
 
 function showKeys() {
   const rows = [...Object.entries(KEYS).map(([key, { does }]) => [key, does]), ...ELSEWHERE];

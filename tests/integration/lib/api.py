@@ -169,10 +169,11 @@ class Events(Opened):
 
 class Console(Opened):
     TEXT, BINARY, CLOSE, PING, PONG = 1, 2, 8, 9, 10
+    path = "vm/console"
 
     def __init__(self, api, headers=None, **members):
         key = base64.b64encode(os.urandom(16)).decode()
-        super().__init__(api, "vm/console", members, {
+        super().__init__(api, self.path, members, {
             "Connection": "keep-alive, Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": 13,
             "Sec-WebSocket-Key": key, **(headers or {})})
         proof = hashlib.sha1(f"{key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11".encode()).digest()

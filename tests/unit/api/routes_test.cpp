@@ -76,7 +76,8 @@ TEST(routes, a_flag_that_names_a_file_carries_its_text_or_means_a_file_of_the_vm
   ASSERT_TRUE(got);
   EXPECT_THAT(got->command.values("--ssh-key"), ElementsAre("the text", "text 2"));
   EXPECT_EQ(got->command.texts.at(got->command.value("--user-data").value()), "/etc/c");
-  for (const auto* path : {"/v1/backup/create", "/v1/backup/restore", "/v1/vm/copy"})
+  for (const auto* path :
+       {"/v1/backup/create", "/v1/backup/restore", "/v1/vm/copy", "/v1/vm/screen"})
     for (const auto& r : routes())
       EXPECT_TRUE(r.path != path || r.has_file() ||
                   std::ranges::count(r.members, member::goes::argument, &member::to) == 0)

@@ -38,6 +38,7 @@ export const edit = vm => openForm('vm set', {
     backoff: vm.restart.backoff_seconds,
     stop_timeout: vm.stop_timeout_seconds,
     on_host_stop: vm.on_host_stop,
+    screen: vm.screen ? 'on' : 'off',
     command: vm.command.map(quoted).join(' '),
   },
   done: (_, line) => sayDone(`${fullName(vm)}: changed`, line),

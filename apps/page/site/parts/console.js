@@ -28,10 +28,12 @@ function say(text) {
   redraw();
 }
 
-export function consoleCard(vm) {
+/** `other` leads to the VM's screen, if it has one. */
+export function consoleCard(vm, other = null) {
   const onclick = () => { isLarge = !isLarge; };
   const shown = card('Console', [
     h('small.cut', { role: 'status' }, note || h('span.keys', h('kbd', 'Ctrl ]'), ' leaves it')),
+    other,
     h('button.plain.small', { onclick }, isLarge ? 'Smaller' : 'Larger'),
   ], h('div.screen', h('div', { key: vm.id, mount: element => attach(element, vm) })));
   return h('div.console', { key: 'console', class: isLarge && 'large' }, shown);
@@ -59,7 +61,7 @@ function run({ Terminal, proposeGeometry }, element, vm, left) {
   sizes.observe(element);
   terminal.attachCustomKeyEventHandler(event => {
     const leaves = event.ctrlKey && event.key === ']';
-    if (leaves) element.closest('.card').querySelector('button').focus();
+    if (leaves) element.closest('.card').querySelector('button:last-of-type').focus();
     return !leaves;
   });
   const type = connect(terminal, vm, left);

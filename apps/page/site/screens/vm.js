@@ -9,6 +9,7 @@ import { link, listLink } from '../lib/route.js';
 import { h } from '../lib/view.js';
 import { changeButton, changeMenu } from '../parts/buttons.js';
 import { consoleCard } from '../parts/console.js';
+import { displayCard } from '../parts/display.js';
 import { eventList, linesOfEvents } from '../parts/events.js';
 import { figuresCard } from '../parts/figures.js';
 import { card, state } from '../parts/marks.js';
@@ -35,10 +36,21 @@ export function oneVm(tenant, name) {
       why(vm),
       underWay.length > 0 && card('Under way', null, taskList(underWay)),
       h('div.columns',
-        h('div.stack', isUp ? [consoleCard(vm), figuresCard(vm)] : lastOutput(vm), history(vm)),
+        h('div.stack', isUp ? [screenOrConsole(vm), figuresCard(vm)] : lastOutput(vm), history(vm)),
         h('div.stack', facts(vm))),
     ],
   };
+}
+
+/** The ids of VMs with a screen whose console was asked for. */
+const shownByConsole = new Set();
+
+function screenOrConsole(vm) {
+  if (!vm.screen) return consoleCard(vm);
+  const isConsole = shownByConsole.has(vm.id);
+  const onclick = () => isConsole ? shownByConsole.delete(vm.id) : shownByConsole.add(vm.id);
+  const other = h('button.plain.small', { key: 'other', onclick }, isConsole ? 'Show screen' : 'Show console');
+  return isConsole ? consoleCard(vm, other) : displayCard(vm, other);
 }
 
 const heading = (vm, below = null, beside = null) => h('header.title',

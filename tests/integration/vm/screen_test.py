@@ -1,0 +1,284 @@
+#!/usr/bin/env python3
+"""The screen of one real guest, always from the node that does not run it: pictures, viewers, rights and the page."""
+import pathlib
+import shutil
+import stat
+import struct
+import sys
+import unittest
+import zlib
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/page")]
+import painting_disk  # noqa: E402
+from api import Api, Console, trusting  # noqa: E402
+from browser import CONTROL, ENTER, ESCAPE, Browser  # noqa: E402
+from certificates import Certificates  # noqa: E402
+from harness import Case, Cluster, eventually, main, run  # noqa: E402
+from painting_disk import BLUE, GREEN, RED, SIZE, key_of  # noqa: E402
+
+BOOT_SECONDS = 120  # emulated, on a machine that does other things too
+VIEWERS_MAX = 8
+# Says what it has found, and leaves as soon as it has sent a key.
+VIEWER = f"""#!{sys.executable}
+import os, socket, struct, sys
+line = socket.socket(socket.AF_UNIX)
+line.connect(sys.argv[1])
+for hears, says in ((12, b"RFB 003.008\\n"), (2, b"\\1"), (4, b"\\1"), (24, b"")):
+    assert len(line.recv(hears, socket.MSG_WAITALL)) == hears
+    line.sendall(says)
+open(sys.argv[0] + ".saw", "w").write(f"{{sys.argv[1]}} {{os.stat(os.path.dirname(sys.argv[1])).st_mode}}")
+line.sendall(b"".join(struct.pack("!BBxxI", 4, down, ord("{RED}")) for down in (1, 0)))
+"""
+CORNER = """
+    const canvas = document.querySelector('.display canvas');
+    return canvas?.width === 640 && [...canvas.getContext('2d').getImageData(0, 0, 1, 1).data].slice(0, 3);
+"""
+
+
+def setUpModule():
+    if shutil.which("qemu-system-x86_64") is None:
+        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+
+
+def painted(png):
+    """The key that has painted the first pixel of a PNG, all of which has to be sound."""
+    assert png.startswith(b"\x89PNG\r\n\x1a\n")
+    chunks, at = {}, 8
+    while at < len(png):
+        end = at + 8 + int.from_bytes(png[at:at + 4], "big")
+        assert zlib.crc32(png[at + 4:end]) == int.from_bytes(png[end:end + 4], "big")
+        chunks[png[at + 4:at + 8]] = chunks.get(png[at + 4:at + 8], b"") + png[at + 8:end]
+        at = end + 4
+    assert b"IEND" in chunks and struct.unpack("!II", chunks[b"IHDR"][:8]) == SIZE
+    return key_of(*zlib.decompress(chunks[b"IDAT"])[1:4])
+
+
+class Viewer(Console):
+    """As much of VNC (RFC 6143) as a test needs, over the API's WebSocket."""
+
+    path = "vm/screen"
+
+    def read(self, count):
+        while len(self.shown) < count:
+            kind, data = self.frame()
+            assert kind != self.CLOSE, data
+        got, self.shown = self.shown[:count], self.shown[count:]
+        return got
+
+    def greet(self):
+        """It asks to be alone, which must not end the others."""
+        assert self.read(12) == b"RFB 003.008\n"
+        for says, hears in ((b"RFB 003.008\n", b"\1\1"), (b"\1", bytes(4))):  # no password
+            self.send(says)
+            assert self.read(len(hears)) == hears
+        self.send(b"\0")
+        self.read(int.from_bytes(self.read(24)[20:], "big"))
+        self.send(struct.pack("!BxHii", 2, 2, 0, -223))  # raw pixels, and changes of size
+        return self
+
+    def press(self, key):
+        self.send(b"".join(struct.pack("!BBxxI", 4, down, ord(key)) for down in (1, 0)))
+
+    def painted(self):
+        """The key that has painted the corner, if the next update has the whole screen."""
+        self.send(struct.pack("!BBHHHH", 3, 0, 0, 0, *SIZE))
+        key, pixels = None, 0
+        for _ in range(struct.unpack("!xxH", self.read(4))[0]):
+            x, y, width, height, encoding = struct.unpack("!HHHHi", self.read(12))
+            data = self.read(width * height * 4 if encoding == 0 else 0)
+            pixels += len(data) // 4
+            key = key_of(*data[2::-1]) if data and x == y == 0 else key
+        return key if pixels == SIZE[0] * SIZE[1] else None
+
+    def farewell(self):
+        data = self.next(self.CLOSE)
+        return int.from_bytes(data[:2], "big"), data[2:].decode()
+
+
+class Screen(Case):
+    def setUp(self):
+        super().setUp()
+        certs = Certificates(self.folder / "certs", 1, 2)
+        self.nodes = Cluster(self.folder, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G"])
+        self.clusters.append(self.nodes)
+        self.nodes.client_env = certs.env("node-1")
+        for n in (1, 2):
+            self.nodes.add(*certs.flags(f"node-{n}"))
+        self.nodes.wait_ready()
+        eventually("the cluster knows rights", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+        eventually("both take VMs",
+                   lambda: [n["state"] for n in self.nodes.ok("node", "list")["nodes"]] == ["ready"] * 2)
+        self.tokens = {}
+        for name, role in (("olga", "operator"), ("vic", "viewer")):
+            self.nodes.ok("access", "grant", name, role, "--tenant", "default")
+            self.tokens[name] = self.nodes.ok("token", "create", name)["word"]
+        self.tls = trusting(self.nodes.client_env["BLIXARD_TLS_CA"])
+        (self.folder / "paints.raw").write_bytes(painting_disk.image())
+        self.nodes.ok("image", "add", "paints", str(self.folder / "paints.raw"))
+        self.nodes.ok("vm", "create", "pc", "--image", "paints", "--memory", "64M", "--stop-timeout", "1")
+        self.other = self.nodes.node(3 - self.becomes("running")["node"])
+        self.prints("^")
+
+    def vm(self, verb, *words):
+        return self.other.ok("vm", verb, "pc", *words, timeout=BOOT_SECONDS)
+
+    def refusal(self, *words):
+        error = self.other.ctl("vm", *words)[1]["error"]
+        return f"{error['message']}: {error.get('hint')}"
+
+    def becomes(self, phase):
+        return self.nodes.ok("wait", "vm", "pc", f"--for={phase}", "--timeout", str(BOOT_SECONDS))
+
+    def prints(self, text):
+        def printed():
+            return "".join(self.nodes.ok("vm", "logs", "pc")["lines"])
+        eventually(lambda: f"the guest prints {text}, not {printed()!r}",
+                   lambda: printed().endswith(text), BOOT_SECONDS)
+
+    def picture(self):
+        return painted(pathlib.Path(self.vm("screen", str(self.folder))["file"]).read_bytes())
+
+    def api(self, name):
+        api = Api(self.other.ready["http"], self.tokens[name], self.tls)
+        self.addCleanup(api.close)
+        return api
+
+    def viewer(self, name="olga"):
+        viewer = Viewer(self.api(name), name="pc")
+        self.addCleanup(viewer.close)
+        return viewer
+
+    def open_with(self, program):
+        env = {"BLIXARD_TOKEN": self.tokens["olga"], "BLIXARD_CONNECT": self.other.address, "BLIXARD_VIEWER": program}
+        return run("vm", "screen", "pc", "--open", env=env)
+
+    def test_a_guest_is_seen_and_typed_to_wherever_it_goes(self):
+        self.a_picture_is_a_file()
+        self.viewers_share_it_up_to_a_limit()
+        self.who_may_only_look_gets_pictures()
+        self.a_viewer_of_this_machine_gets_a_private_socket()
+        self.the_page_has_it_through_a_move()
+        self.it_goes_with_the_next_start_and_not_before()
+
+    def a_picture_is_a_file(self):
+        self.assertIs(self.vm("show")["screen"], True)
+        got = self.vm("screen", str(self.folder))
+        file = self.folder / "pc.png"
+        self.assertEqual(got, {"file": str(file), "bytes": file.stat().st_size, "width": 640, "height": 400})
+        self.assertGreater(got["bytes"], 64 << 10, "it comes in several pieces")
+        painted(file.read_bytes())
+        self.assertIn("not a regular file", self.refusal("screen", "pc", "/dev/null"))
+        self.assertIn("there is no VM", self.refusal("screen", "nobody", str(file)))
+        self.assertEqual([path.name for path in self.folder.glob("pc.png*")], ["pc.png"])
+
+    def viewers_share_it_up_to_a_limit(self):
+        viewers = [self.viewer().greet() for _ in range(VIEWERS_MAX)]
+        viewers[0].press(BLUE)
+        self.prints(BLUE)
+        eventually("another viewer sees it", lambda: viewers[1].painted() == BLUE)
+        self.assertEqual(self.viewer().farewell(), (1013, "the screen has 8 viewers, the most it takes"))
+        self.assertEqual(self.picture(), BLUE)
+        viewers[-1].press(GREEN)  # and leaves at once
+        for viewer in viewers:
+            viewer.send(b"", Viewer.CLOSE)
+            viewer.farewell()
+        self.prints(BLUE + GREEN)
+
+    def who_may_only_look_gets_pictures(self):
+        got = self.api("vic").raw("GET", "/v1/vm/screen?name=pc")
+        self.assertEqual((got.status, got.headers["Content-Type"], painted(got.body)), (200, "image/png", GREEN))
+        self.assertEqual(self.api("olga").raw("POST", "/v1/vm/screen", "{}").status, 405)
+        refused = self.viewer("vic")
+        self.assertEqual((refused.status, refused.body["error"]["message"]),
+                         (403, "vic is viewer in default, and a live screen takes an operator"))
+
+        def told():
+            events = self.nodes.ok("event", "list", "--kind", "vm.screen")["events"]
+            return [(event["who"], "refused to open its screen" in event["text"]) for event in events]
+        wanted = [("olga", False), ("vic", True)]
+        eventually(lambda: f"events say who has come, not {told()}", lambda: sorted(told()) == wanted)
+
+    def a_viewer_of_this_machine_gets_a_private_socket(self):
+        program = self.folder / "viewer"
+        program.write_text(VIEWER)
+        program.chmod(0o755)
+        self.assertEqual(self.open_with(str(program)), (0, "", ""))
+        self.prints(RED)
+        socket, mode = (self.folder / "viewer.saw").read_text().split()
+        self.assertEqual((stat.S_IMODE(int(mode)), pathlib.Path(socket).parent.exists()), (0o700, False))
+        code, _, said = self.open_with("no-such-viewer")
+        self.assertNotEqual(code, 0)
+        self.assertIn("no-such-viewer has failed", said)
+
+    def the_page_has_it_through_a_move(self):
+        b = Browser(self.folder)
+        self.addCleanup(b.end)
+
+        def shows(key):
+            eventually(lambda: f"the page shows {key}; it says {b.text('.display')!r}",
+                       lambda: key_of(*(b.run(CORNER) or (0, 0, 0))) == key)
+
+        def has_loaded_viewer():
+            return b.run("return performance.getEntriesByType('resource').some(e => e.name.endsWith('/novnc.js'))")
+
+        b.screen(1280, 800)
+        b.go(self.other.ready["http"] + "/#/vm/default/pc")
+        b.fill("Token", self.tokens["vic"] + ENTER)
+        shows(RED)
+        self.assertEqual((has_loaded_viewer(), "Ctrl-Alt-Del" in b.text()), (False, False))
+        b.click("Sign out vic")
+        b.fill("Token", self.tokens["olga"] + ENTER)
+        b.find("button", "Ctrl-Alt-Del")
+        b.keys("t" + BLUE)
+        shows(BLUE)
+        self.vm("move", "--live", "--verify")
+        self.becomes("running")
+        eventually("the page is back", lambda: self.has_viewer(self.other))
+        b.find("button", "Ctrl-Alt-Del")
+        shows(BLUE)
+        b.keys(GREEN)
+        shows(GREEN)
+        [canvas] = b.run("return document.querySelector('.display canvas')").values()
+        b.call(f"/element/{canvas}/click", {})
+        self.prints("*")
+        b.click("Ctrl-Alt-Del")
+        self.prints("^")
+        b.keys(RED)
+        shows(RED)
+        b.keys("]", holding=CONTROL)
+        b.click("Show console")
+        b.sees(r"\^d", ".xterm-accessibility-tree")
+        eventually("nobody is connected", lambda: not self.has_viewer(self.other))
+        b.keys(ESCAPE)
+        self.assertEqual(b.complaints(), [])
+        self.other = self.nodes.node(3 - self.other.number)
+
+    def has_viewer(self, node):
+        """Whether the QEMU on that node has a connection at its socket for VNC."""
+        vm = self.vm("show")
+        if vm["node"] != node.number or not vm["pid"]:
+            return False
+        own = {path.readlink().name for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir()}
+        rows = [line.split() for line in pathlib.Path(f"/proc/{vm['pid']}/net/unix").read_text().splitlines()]
+        return any(row[-1] == "screen.sock" and row[5] == "03" and f"socket:[{row[6]}]" in own for row in rows)
+
+    def it_goes_with_the_next_start_and_not_before(self):
+        viewer = self.viewer().greet()
+        self.assertEqual(self.vm("set", "--screen", "off")["next_start"], {"screen": False})
+        self.vm("suspend")
+        self.assertEqual(viewer.farewell()[0], 1001)
+        self.assertIn("does not run", self.refusal("screen", "pc", str(self.folder)))
+        self.vm("resume")
+        self.assertEqual(self.picture(), RED)
+        self.vm("stop", "--force")
+        self.becomes("stopped")
+        self.vm("start")
+        self.assertIs(self.becomes("running")["screen"], False)
+        self.assertEqual(self.refusal("screen", "pc", str(self.folder)),
+                         "VM 'pc' has no screen: `vm set pc --screen on` gives it one at its next start")
+        self.assertIn("has no screen", self.open_with("true")[2])
+
+
+if __name__ == "__main__":
+    main()
