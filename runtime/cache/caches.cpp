@@ -23,6 +23,9 @@ pb::VmSpec placed_part(const pb::VmSpec& spec) {
   out.set_disk_bytes(spec.disk_bytes());
   out.set_attached_bytes(spec.attached_bytes());
   out.set_backend(spec.backend());
+  out.set_cpu(spec.cpu());
+  out.set_firmware(spec.firmware());
+  out.set_tpm(spec.tpm());
   if (!state::boots_default_guest(spec)) out.set_image("any");  // what it boots does not matter
   *out.mutable_placement() = spec.placement();
   *out.mutable_ports() = spec.ports();

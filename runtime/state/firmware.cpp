@@ -36,8 +36,7 @@ std::string label_of(const pb::Image& image) {
 /// The system on it starts only with the other kind of firmware. A snapshot is no worse than the
 /// VM that it was taken of.
 bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
-  if (!spec.boots_own_disk() || !spec.qemu().kernel().empty() || !spec.cdroms().empty())
-    return false;
+  if (!spec.boots_own_disk() || !spec.qemu().kernel().empty() || spec.cdrom_first()) return false;
   pb::VmSpec had;
   had.set_firmware(image.source().firmware());
   if (image.has_source() && is_uefi(had) == is_uefi(spec)) return false;
@@ -82,6 +81,10 @@ bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb:
 }  // namespace
 
 bool wants_firmware_disk(const pb::VmSpec& spec) noexcept { return is_uefi(spec) || spec.tpm(); }
+
+bool has_any_disk(const pb::Vm& vm) noexcept {
+  return has_disk(vm.spec()) || firmware_disk_of(vm) != nullptr;
+}
 
 bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {
   if (spec.firmware() == pb::FIRMWARE_SECURE) return node.qemu().secure_boot();

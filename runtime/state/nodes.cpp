@@ -15,6 +15,7 @@
 #include "runtime/state/disks.hpp"
 #include "runtime/state/drains.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/hosts.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
@@ -293,7 +294,7 @@ void node_commands::release_vms_of(node_id node, bool removed) {
     const auto vm = vms_and_nodes.vm(id);
     // A stopped one can only be started there: its share of the node stays its own.
     const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
-                       vm->desired() == pb::DESIRED_STOPPED && has_disk(vm->spec());
+                       vm->desired() == pb::DESIRED_STOPPED && has_any_disk(*vm);
     if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
       delete_vm(*this, *vm, {}, removals);
     } else if (vm->desired() == pb::DESIRED_DELETED) {

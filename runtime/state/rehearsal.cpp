@@ -8,6 +8,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/reach.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -88,7 +89,7 @@ void rehearsal::fail(node_id node) {
 void rehearsal::lose_node(pb::Vm& vm) {
   const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
   if (vm.has_suspension()) return;
-  if (stopped && vm.phase() == pb::PHASE_STOPPED && has_disk(vm.spec())) return;
+  if (stopped && vm.phase() == pb::PHASE_STOPPED && has_any_disk(vm)) return;
   const pb::Vm old = vm;
   leave_files(vm, false);
   if (!stopped && vm.placed_index() != 0) vm.mutable_left_behind()->set_node(vm.node());

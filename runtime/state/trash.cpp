@@ -11,6 +11,7 @@
 #include "runtime/base/planted.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/events.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/settings.hpp"
@@ -181,7 +182,7 @@ void supersede(const at_work& w, const pb::Vm& vm) {
   auto& trash = trash_of(w);
   std::vector<pb::DeletedVm> earlier;
   // Where neither has a disk, no data can be taken for other data.
-  const auto from = has_disk(vm.spec()) ? std::string_view{} : with_disks;
+  const auto from = has_any_disk(vm) ? std::string_view{} : with_disks;
   trash.items().for_each_from(from, [&](const trash_table::item& i) {
     const auto& spec = i.message->vm().spec();
     if (spec.name() == vm.spec().name() && spec.tenant() == vm.spec().tenant() &&
@@ -204,7 +205,7 @@ void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_l
       return false;
     });
     // What has no disk takes no place from what has one.
-    if (!has_disk(vm.spec()) && !trash.find(first)->vm().disks().empty())
+    if (!has_any_disk(vm) && !trash.find(first)->vm().disks().empty())
       return add_removals(vm, clean, removals);
     make_place(w, first);
   }

@@ -8,6 +8,7 @@
 #include "runtime/state/copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
+#include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
@@ -54,7 +55,7 @@ bool is_tried_again(const pb::Vm& vm, std::uint32_t level) noexcept {
   const bool pinned = vm.spec().placement().node() != 0;
   if (level == 0) return is_wanted(vm) && !pinned;
   return is_wanted(vm) && vm.spec().restart().when() != pb::RESTART_NEVER &&
-         (!pinned || has_disk(vm.spec()));
+         (!pinned || has_any_disk(vm));
 }
 
 bool failed(const pb::VmReport::One& one) noexcept {

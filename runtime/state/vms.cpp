@@ -52,9 +52,7 @@ void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::str
 }
 
 /// Nobody has written to it: there is nothing in it that the image has not.
-bool is_still_an_image(const pb::Disk& disk) noexcept {
-  return !disk.base().empty() && disk.format().empty();
-}
+bool is_still_an_image(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
 
 void show(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 

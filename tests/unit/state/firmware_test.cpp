@@ -93,6 +93,9 @@ TEST_F(firmware, keeps_a_vm_and_its_copies_off_nodes_without_ovmf) {
   ASSERT_EQ(made.disks_size(), 1) << "also a VM without a disk has copies of its variables";
   EXPECT_EQ(made.disks(0).copies_size(), 2);
   EXPECT_EQ(copy_on(made, node_id{3}), nullptr);
+  has_run_and_stopped();
+  f.node_down(made.node());
+  EXPECT_EQ(f.vm("web").node(), made.node()) << "it stays with them, as with any disk";
 }
 
 TEST_F(firmware, disk_is_no_users_and_counts_against_no_quota) {

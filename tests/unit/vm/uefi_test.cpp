@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <random>
 #include <string>
-#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "messages/firmware.hpp"
@@ -43,8 +43,8 @@ uefi_variables with(std::initializer_list<uefi_variable> all) {
 TEST(uefi_variables, without_any_are_the_file_of_ovmf_and_those_with_keys_are_read) {
   const auto keys = find_ovmf().keys;
   if (keys.empty()) GTEST_SKIP() << "ovmf is not installed";
-  EXPECT_TRUE(uefi_variables{}.bytes() ==
-              read_file(keys.substr(0, keys.rfind('/')) + "/OVMF_VARS_4M.fd"));
+  EXPECT_TRUE(uefi_variables{}.bytes().value() ==
+              read_file(keys.substr(0, keys.rfind('/')) + "/OVMF_VARS_4M.fd").value());
   const auto read = uefi_variables::read(read_file(keys).value()).value();
   EXPECT_TRUE(read.has_keys());
   EXPECT_THAT(read.certificates(key_list::db),
