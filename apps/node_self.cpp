@@ -53,6 +53,7 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
   if (std::ranges::count(n->backends(), pb::BACKEND_QEMU) != 0) {
     auto& offer = *n->mutable_qemu();
     offer.set_version(qemu.version);
+    offer.set_swtpm(!qemu.swtpm.empty());
     offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
     offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
     offer.set_vendor(qemu.offer.vendor);

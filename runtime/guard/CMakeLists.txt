@@ -5,6 +5,7 @@ blixard_library(guard
     guard.cpp guard_control.cpp guard_disks.cpp guard_move.cpp lease.cpp lease_watch.cpp machine_shape.cpp memory_digest.cpp memory_stream.cpp
     memory_file.cpp memory_keeper.cpp
     uefi_watch.cpp
+    guard_tpm.cpp tpm_slots.cpp
     monitor.cpp qemu_names.cpp qmp.cpp record.cpp spawn.cpp tap.cpp
   TOGETHER
     "cgroup.cpp child.cpp console_files.cpp console_input.cpp ending.cpp files.cpp freezer.cpp guard_disks.cpp qemu_names.cpp"
@@ -12,4 +13,5 @@ blixard_library(guard
     "disk_plugs.cpp qmp.cpp spawn.cpp tap.cpp"
     "guard.cpp guard_control.cpp memory_digest.cpp memory_stream.cpp"
     "memory_file.cpp memory_keeper.cpp"
+    "guard_tpm.cpp tpm_slots.cpp"
   LINK blixard_disks blixard_base blixard_messages PkgConfig::ISAL nlohmann_json::nlohmann_json)

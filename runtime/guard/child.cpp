@@ -72,6 +72,7 @@ void place_files(const child_files& files, int error_pipe) {
   if (files.monitor >= 0) move(files.monitor, guard_monitor_fd);
   int next = guard_monitor_fd;
   for (const int disk : files.disks) move(disk, ++next);
+  if (files.tpm >= 0) move(files.tpm, tpm_fd);
   next = first_tap_fd;
   for (const int tap : files.taps) move(tap, next++);
   // Locks hold as long as a descriptor of theirs is open.

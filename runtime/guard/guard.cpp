@@ -170,6 +170,11 @@ tl::expected<std::vector<unique_fd>, error> guard::open_taps() {
   return taps;
 }
 
+tl::expected<unique_fd, error> guard::start_tpm() {
+  if (plan_.tpm.program.empty() || !monitor_) return unique_fd{};
+  return tpm_.emplace(plan_, *monitor_, state_).start(lock_.get(), cgroup_);
+}
+
 bool guard::start() {
   auto input = make_input(name_of::typed);
   auto output = make_channel();
@@ -211,7 +216,10 @@ bool guard::start() {
       files.disks.push_back(end.get());
     }
   for (const auto& tap : *taps) files.taps.push_back(tap.get());
-  auto child = start_child(plan_, *directory, files, cgroup_);
+  const auto child = start_tpm().and_then([&](const unique_fd& tpm) {
+    files.tpm = tpm.get();
+    return start_child(plan_, *directory, files, cgroup_);
+  });
   if (!child) {
     end_before_start(ended_by::start, child.error().message);
     return false;
@@ -239,7 +247,8 @@ void guard::turn() {
                           {error_out_.get(), POLLIN, 0},
                           {monitor_ ? monitor_->fd() : -1, POLLIN, 0},
                           {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
-                          {memory_ ? memory_->fd() : -1, POLLIN, 0}};
+                          {memory_ ? memory_->fd() : -1, POLLIN, 0},
+                          {tpm_ ? tpm_->fd() : -1, POLLIN, 0}};
   const std::size_t fixed = fds.size();
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
@@ -253,11 +262,23 @@ void guard::turn() {
   if (fds[5].revents != 0) on_monitor();
   if (fds[6].revents != 0 && !frozen_) on_disks();
   if (fds[7].revents != 0) memory_->read();
+  if (fds[8].revents != 0) tpm_->read();
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
   if (memory_ && !frozen_ && !child_ended_) on_memory();
   if (keeper_ && !frozen_ && !child_ended_) keep_memory();
+  if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) keep_tpm();
+}
+
+/// The relay takes it that nothing is written once it has had the guest stand still.
+void guard::keep_tpm() {
+  const bool may_write = !state_.frozen && (!disks_ || disks_->lets_run()) &&
+                         !monitor_->holds(guard_monitor::cause::copies) &&
+                         (!memory_->holds_guest() || memory_->is_sending());
+  if (!tpm_->tick(guest_ms(), may_write)) return;
+  if (!state_.tpm_trouble.empty()) console_->note(state_.tpm_trouble);
+  publish(false);
 }
 
 void guard::on_monitor() {
@@ -265,6 +286,7 @@ void guard::on_monitor() {
   fitter_->hear(events);
   memory_->hear(events);
   move_->hear(events, guest_ms());
+  if (tpm_) tpm_->hear(events, guest_ms());
   if (disks_) disks_->look_at(*monitor_);
 }
 
@@ -365,6 +387,7 @@ void guard::on_signal() {
       note_end(info);
       return;
     }
+    if (tpm_) tpm_->hear(info);
     ::waitpid(info.si_pid, nullptr, 0);  // an orphan that was reparented to us
     info = {};
   }
@@ -468,7 +491,8 @@ int guard::wait_ms() const {
   const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
   auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
   if (memory_ && !frozen_ && !killed_by_)
-    for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline()})
+    for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline(),
+                           tpm_ ? tpm_->deadline() : std::nullopt})
       if (due) next = std::min(next, *due + stood_ms_);
   if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
   if (next == UINT64_MAX) return -1;
@@ -490,6 +514,7 @@ void guard::describe_end() {
     monitor_->forget_questions();
     (void)monitor_->read();
     state_.shutdown = monitor_->shutdown();
+    if (tpm_ && !tpm_->shutdown().empty()) state_.shutdown = tpm_->shutdown();
   }
   std::string console;
   for (const auto& line : read_own_lines(name_of::console, last_lines)) console += line + "\n";
@@ -502,6 +527,8 @@ void guard::describe_end() {
                  .out_of_memory = cgroup_.out_of_memory()};
   state_.finished = state_.by == ended_by::itself && in_good_order(e);
   if (state_.stopping && !killed_by_) state_.reason = "stopped, since " + stop_cause_;
+  // Without its TPM, QEMU exits at the guest's next reset.
+  if (state_.reason.empty() && state_.exit_code > 0 && tpm_) state_.reason = tpm_->death();
   if (state_.reason.empty()) state_.reason = describe(e);
 }
 
@@ -517,6 +544,7 @@ void guard::conclude() {
   if (keeper_) keeper_->qemu_ended();
   close_disks();
   describe_end();
+  tpm_.reset();
   console_->note("end: " + state_.reason);
   cgroup_ = vm_cgroup{};
   state_.frozen = state_.halted = false;

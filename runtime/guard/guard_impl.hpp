@@ -18,6 +18,7 @@
 #include "runtime/guard/freezer.hpp"
 #include "runtime/guard/guard_disks.hpp"
 #include "runtime/guard/guard_move.hpp"
+#include "runtime/guard/guard_tpm.hpp"
 #include "runtime/guard/lease_watch.hpp"
 #include "runtime/guard/memory_keeper.hpp"
 #include "runtime/guard/memory_stream.hpp"
@@ -45,6 +46,8 @@ class guard {
   tl::expected<std::string, error> prepare_place();
   /// The VM's links, for which rights are needed that nothing has that is started from then on.
   tl::expected<std::vector<unique_fd>, error> open_taps();
+  /// QEMU's end of the way to it; none: the guest has no TPM.
+  tl::expected<unique_fd, error> start_tpm();
   bool start();
   void turn();
   void conclude();
@@ -61,6 +64,7 @@ class guard {
   void ask_to_stop();
   [[nodiscard]] bool suspends_with_host();
   void keep_memory();
+  void keep_tpm();
   void on_stop_timer();
   [[nodiscard]] int wait_ms() const;
   void on_control(int fd);
@@ -109,6 +113,7 @@ class guard {
   std::optional<memory_stream> memory_;   // the same
   std::optional<guard_move> move_;        // the same
   std::optional<memory_keeper> keeper_;   // the same
+  std::optional<guard_tpm> tpm_;          // where the guest has one
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;

@@ -51,7 +51,8 @@ std::string firmware_text(const pb::Node& node) {
   if (!node.has_qemu()) return {};
   std::string out;
   for (const auto& word : firmware_words(node.qemu())) out += (out.empty() ? "" : ", ") + word;
-  return node.qemu().uefi() ? out : out + "; UEFI needs the package ovmf";
+  if (!node.qemu().uefi()) out += "; UEFI needs the package ovmf";
+  return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM needs the package swtpm");
 }
 
 }  // namespace blixard::repl

@@ -173,6 +173,10 @@ constexpr std::array rows{
           return a.firmware() == pb::FIRMWARE_UNKNOWN || firmware_name(a) == firmware_name(t);
         }},
     row{"--cpu", [](const vm_spec& a, const vm_spec& t) { return is_so(a.cpu(), t.cpu()); }},
+    row{"--tpm", [](const vm_spec& a, const vm_spec& t) { return is_so(a.tpm(), t.tpm()); }},
+    row{"--os", [](const vm_spec& a, const vm_spec& t) { return is_so(a.os(), t.os()); }},
+    row{"--hardware",
+        [](const vm_spec& a, const vm_spec& t) { return is_so(a.hardware(), t.hardware()); }},
     row{"--stop-timeout",
         [](const vm_spec& a, const vm_spec& t) {
           return is_so(a.stop_timeout_seconds(), t.stop_timeout_seconds());

@@ -67,6 +67,7 @@ json qemu_json(const pb::Node& node) {
   const auto& has = node.qemu();
   return {{"version", has.version()},
           {"firmware", firmware_words(has)},
+          {"tpm", has.swtpm()},
           {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
           {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
 }

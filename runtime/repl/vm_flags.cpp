@@ -15,6 +15,7 @@
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_network.hpp"
+#include "runtime/repl/vm_windows.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -61,6 +62,11 @@ constexpr std::array all_flags{
               .help = "bios, uefi, or secure: UEFI with secure boot [what its image needs]",
               .kind = completes::choice,
               .choices = "bios|uefi|secure"},
+    os_flag,
+    hardware_flag,
+    tpm_flag,
+    no_tpm_flag,
+    new_tpm_flag,
     flag_spec{.name = "--disk-image", .value = "FILE", .help = "disk image on the node"},
     flag_spec{.name = "--backing-image",
               .value = "FILE",
@@ -249,6 +255,11 @@ constexpr std::array changing_flags{
     as_created("--stop-timeout"),
     as_created("--screen"),
     as_created("--on-host-stop"),
+    os_flag,
+    hardware_flag,
+    tpm_flag,
+    no_tpm_flag,
+    new_tpm_flag,
     as_created("--kernel"),
     as_created("--initrd"),
     as_created("--append"),
@@ -592,6 +603,7 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what) {
       .and_then([&] { return fill_program(i, spec); })
       .and_then([&] { return fill_placement(i, spec, what); })
       .and_then([&] { return fill_policy(i, spec); })
+      .and_then([&] { return fill_tpm_and_os(i, spec, what); })
       .and_then([&] { return fill_ports(i, spec, what); });
 }
 

@@ -28,6 +28,7 @@
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
+#include "runtime/repl/vm_windows.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -378,6 +379,9 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   add_disks(vm, names, f);
   add_policies(vm, names, f);
   add_image(spec, f);
+  f.add("tpm", tpm_text(vm));
+  f.add("windows", windows_text(vm));
+  f.add("note", too_small_for_windows_text(spec));
   f.add("first boot", first_boot_text(spec));
   if (has_screen(spec))
     f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
@@ -466,6 +470,8 @@ json vm_json(const pb::Vm& vm) {
       {"screen", has_screen(spec)},
       {"on_host_stop", host_stop_name(spec.on_host_stop())},
       {"saved_memory", suspension_json(vm)},
+      {"tpm", tpm_name(vm)},
+      {"windows", windows_json(vm)},
       {"copies", spec.copies()},
       {"copy_lag_seconds", spec.copy_lag_seconds()},
       {"move_to", vm.move_to()},

@@ -55,6 +55,7 @@ pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_tenant(spec.tenant());
   out.set_backend(pb::BACKEND_QEMU);
+  out.set_tpm(spec.tpm());
   *out.mutable_qemu() = spec.qemu();
   out.set_cpu(spec.cpu());
   out.set_firmware(spec.firmware());

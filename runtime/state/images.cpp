@@ -23,6 +23,7 @@
 #include "runtime/state/suspension.hpp"
 #include "runtime/state/tasks.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/tpm_and_windows.hpp"
 #include "runtime/state/vm_files.hpp"
 
 namespace blixard::state {
@@ -154,6 +155,9 @@ bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const 
 void image_commands::note_boot(pb::SnapshotSource& source) const {
   const auto vm = vms_and_nodes.vm(vm_id{source.vm_id()});
   if (!vm) return;
+  source.set_tpm(vm->spec().tpm());
+  source.set_os(vm->spec().os());
+  source.set_hardware(vm->spec().hardware());
   source.set_kernel(vm->spec().qemu().kernel());
   source.set_initrd(vm->spec().qemu().initrd());
   source.set_append(vm->spec().qemu().append());
@@ -377,6 +381,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   pb::Vm next = *vm;
   next.clear_keys_index();  // its variables are those of then
   next.clear_variables_index();
+  next.mutable_spec()->clear_new_tpm();  // and so is its TPM
   if (next.node() != 0) {
     leave_files(next, false);
     next.set_node(0);
@@ -458,6 +463,7 @@ bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
                  pb::Answer& /*answer*/) {
   if (w.level() < own_system_level || image.passing())
     return true;  // that of a backup does as it did
+  take_tpm_and_windows(spec, image.source());
   // A kernel or a file of the user's is a system of its own, too.
   spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
   if (spec.image().empty() || spec.boots_own_disk()) return true;

@@ -62,6 +62,9 @@ pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
   out.set_tenant(task.tenant());
   out.set_backend(pb::BACKEND_QEMU);
   out.set_vcpus(had.vcpus());
+  out.set_tpm(had.tpm());
+  out.set_os(had.os());
+  out.set_hardware(had.hardware());
   out.set_cpu(had.cpu());
   out.set_firmware(had.firmware());
   out.set_memory_bytes(had.memory_bytes());

@@ -17,6 +17,7 @@
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/suspension.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/tpm_and_windows.hpp"
 
 namespace blixard::state {
 namespace {
@@ -209,6 +210,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return level < health_level ? checked{} : check_health(s); })
       .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
+      .and_then([&] { return level < tpm_level ? checked{} : check_tpm_and_windows(s); })
       .and_then([&] { return level < suspension_level ? checked{} : check_host_stop(s); })
       .and_then([&] { return check_first_boot(s); });
 }
@@ -226,6 +228,7 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   if (!restart.has_max_restarts()) restart.set_max_restarts(3);
   if (restart.backoff_seconds() == 0) restart.set_backoff_seconds(5);
   if (restart.backoff_max_seconds() == 0) restart.set_backoff_max_seconds(300);
+  if (level >= tpm_level) fill_tpm_and_windows(s);
   if (level != 0 && s.stop_timeout_seconds() == 0)
     s.set_stop_timeout_seconds(static_cast<std::uint32_t>(limits::vm_stop_timeout.count()));
   if (level >= health_level && s.has_health()) fill_health_defaults(*s.mutable_health());

@@ -8,6 +8,7 @@
 #include "runtime/state/health.hpp"
 #include "runtime/state/identity.hpp"
 #include "runtime/state/level.hpp"
+#include "runtime/state/tpm_and_windows.hpp"
 
 namespace blixard::state {
 namespace {
@@ -25,6 +26,9 @@ constexpr std::array<std::uint32_t, 10> changeable_too{
     spec::kQemuFieldNumber,      spec::kCopiesFieldNumber,  spec::kCopyLagSecondsFieldNumber,
     spec::kNicsFieldNumber,      spec::kPublishFieldNumber, spec::kHealthFieldNumber,
     spec::kOnHostStopFieldNumber};
+
+constexpr std::array<std::uint32_t, 3> of_tpm_and_windows{
+    spec::kTpmFieldNumber, spec::kOsFieldNumber, spec::kHardwareFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -161,6 +165,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   drop(*to.mutable_publish(), request.without().publish(), same_port);
   put(*to.mutable_publish(), from.publish(), same_port);
   if (from.has_screen()) to.set_screen(from.screen());
+  change_tpm_and_windows(to, request);
   change_placement(to, request);
   change_first_boot(to, request);
   change_boot(to, request);
@@ -174,6 +179,7 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
   for (const auto field : request.fields()) {
     const bool changes =
         has_field(changeable, static_cast<int>(field)) ||
+        (level >= tpm_level && has_field(of_tpm_and_windows, static_cast<int>(field))) ||
         (level >= set_all_level && has_field(changeable_too, static_cast<int>(field)));
     if (!changes) return field;
   }

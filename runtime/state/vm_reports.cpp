@@ -20,6 +20,7 @@
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
 #include "runtime/state/text_events.hpp"
+#include "runtime/state/tpm_and_windows.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/state/vm_set.hpp"
 
@@ -82,7 +83,7 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
          a.health() == b.health() && is_same(a.health_why(), b.health_why()) &&
          a.live() == b.live() && is_same(a.not_live(), b.not_live()) &&
-         a.has_next() == b.has_next() &&
+         a.has_next() == b.has_next() && same_tpm_and_windows(a, b) &&
          a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
          a.booted() == b.booted() && a.disks_reason() == b.disks_reason() &&
          a.disks_size() == b.disks_size();
@@ -186,6 +187,7 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   auto why = reported(one, level());
   out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
   if (level() >= machines_level) note_started_as(out, one);
+  if (level() >= tpm_level) note_tpm_and_windows(out, now(), one);
   const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
   // Its saved memory goes on with the machine and the disks that it had.
   const bool is_saved = vm.has_suspension();

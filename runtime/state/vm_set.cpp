@@ -41,6 +41,7 @@
 #include "runtime/state/start_after.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/text.hpp"
+#include "runtime/state/tpm_and_windows.hpp"
 #include "runtime/state/vm_changes.hpp"
 #include "runtime/state/vm_files.hpp"
 
@@ -150,6 +151,7 @@ reason change_between(pb::Vm old, pb::Vm next) {
 
 /// It stands against a node whoever else is there.
 bool is_of_placement(const objection& o) noexcept {
+  if (o.kind == objection_kind::tpm) return true;
   return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
          o.kind == objection_kind::label || o.kind == objection_kind::backend ||
          o.kind == objection_kind::firmware || o.kind == objection_kind::cpu;
@@ -331,6 +333,11 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (sets_all &&
       (!stays_what_it_is(before, to, answer) || !place_addresses(*this, request, to, answer)))
     return false;
+  if (changes_tpm_or_os(before, to) && !is_at_rest(old)) {
+    refuse(answer, errc::invalid_state, vm_label(old) + " is up: its TPM and --os stay as they are",
+           "`vm stop " + old.spec().name() + "` first");
+    return false;
+  }
   fill_defaults(to, level());
   if (!sets_all) to.set_copies(old.spec().copies());  // was decided with its disk
   if (to.backend() == pb::BACKEND_PROCESS && !to.ports().empty()) {

@@ -297,6 +297,8 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
     begin_move(*this, next);
     enter(next, now(), pb::PHASE_STOPPING);
   }
+  if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
+    next.mutable_windows()->set_losses(next.windows().losses() + 1);
   if (accept_loss) list_given_up(vms_and_nodes, *vm, next);
   store(std::move(next), answer);
 }

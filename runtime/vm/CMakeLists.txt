@@ -7,6 +7,7 @@ blixard_library(vm
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
     part_screen.cpp screen_pictures.cpp screen_viewers.cpp
     memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp
+    part_windows.cpp tpm.cpp windows.cpp
   TOGETHER
     "move_question.cpp part_arrival.cpp part_departure.cpp"
     "guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp"
@@ -17,5 +18,6 @@ blixard_library(vm
     "part.cpp part_reports.cpp qemu.cpp qemu_shape.cpp snapshot.cpp supervisor.cpp vm_entry.cpp"
     "at_rest.cpp disks_trash.cpp part_agent.cpp part_disks.cpp part_snapshots.cpp"
     "part_qemu.cpp part_size.cpp part_start.cpp resize.cpp"
+    "part_windows.cpp tpm.cpp windows.cpp"
   LINK blixard_guard blixard_base blixard_disks blixard_figures blixard_messages blixard_proto blixard_words
     nlohmann_json::nlohmann_json)

@@ -1,6 +1,7 @@
 #include "runtime/vm/launch.hpp"
 
 #include <algorithm>
+#include <ctime>
 #include <filesystem>
 #include <thread>
 
@@ -22,6 +23,8 @@
 #include "runtime/vm/qemu_offer.hpp"
 #include "runtime/vm/resize.hpp"
 #include "runtime/vm/seed.hpp"
+#include "runtime/vm/tpm.hpp"
+#include "runtime/vm/windows.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -249,6 +252,7 @@ void note_machine(launch_plan& plan, const qemu_request& r) {
 void note_run(launch_plan& plan, const machine_shape& shape) {
   plan.incoming = true;
   plan.ready_text.clear();
+  plan.presses_keys = false;
   plan.ports = shape.disk_ports;
   plan.vcpus += static_cast<std::uint32_t>(shape.more_processors.size());
   plan.memory_bytes = shape.run.memory_bytes;
@@ -263,6 +267,23 @@ void look_like_original(qemu_request& r, const pb::Vm& vm) {
   const auto added = "-" + vm.spec().name();
   for (auto& disk : r.disks)
     if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
+}
+
+/// Once its disks are known.
+tl::expected<void, error> add_tpm_and_windows(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
+                                              const qemu_info& host) {
+  r.windows = windows_machine_of(vm);
+  if (r.windows.is) {
+    const std::time_t now = std::time(nullptr);
+    std::tm here{};
+    ::localtime_r(&now, &here);
+    r.clock_seconds = windows_clock_seconds(vm, now, here.tm_gmtoff);
+    plan.presses_keys = !r.devices.drives.empty() && !r.disks.empty() &&
+                        firmware_of(head_of_disk(r.disks.front().path, "raw")) == pb::FIRMWARE_NONE;
+  }
+  r.tpm = vm.spec().tpm();
+  if (!r.tpm) return {};
+  return plan_tpm(vm, r, host.swtpm).map([&](tpm_plan tpm) { plan.tpm = std::move(tpm); });
 }
 
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
@@ -316,6 +337,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
     if (auto prepared = prepare_variables(vm, r); !prepared) return prepared;
   if (auto added = add_seed(r, vm, context); !added) return added;
   r.screen = spec.screen() && r.kernel.empty();
+  if (auto added = add_tpm_and_windows(plan, r, vm, host); !added) return added;
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);

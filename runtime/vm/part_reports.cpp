@@ -109,6 +109,7 @@ pb::VmReport_One vm_reports::all() const {
   r.set_pid(vm_.state.pid);
   if (backend == backend_kind::qemu) *r.mutable_started_as() = machine_in(vm_.plan.argv);
   r.set_started_index(vm_.plan.started_index);
+  r.set_tpm_kept(vm_.state.tpm_kept);
   for (const auto* part : vm_.parts) part->describe(r);
   return r;
 }
@@ -122,6 +123,7 @@ words::reason vm_reports::why_it_is_so(bool host_stops) const {
                                  ? words::reason::LOADER_REFUSED
                                  : words::reason::NOTHING_TO_BOOT);
   if (why.code() == words::reason::NOTHING && vm_.lives()) why = words::said(vm_.state.copies);
+  if (why.code() == words::reason::NOTHING && vm_.lives()) why = words::said(vm_.state.tpm_trouble);
   const bool says_nothing = why.code() == words::reason::NOTHING && vm_.lives();
   if (says_nothing && vm_.wanted && is_stand_in(*vm_.wanted, vm_.context())) why = why_stand_in();
   clean(why);

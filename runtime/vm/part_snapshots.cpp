@@ -8,6 +8,7 @@
 #include "messages/firmware.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/disk_copies.hpp"
+#include "runtime/guard/machine_shape.hpp"
 #include "runtime/guard/qemu_names.hpp"
 #include "runtime/vm/at_rest.hpp"
 #include "runtime/vm/qemu.hpp"
@@ -110,10 +111,13 @@ tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const 
 /// `runs`: the guest may be told to stand still for a moment.
 std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
+  const auto shape = decode_shape(vm_.plan.shape);
   std::vector<disk_snapshot::place> places;
   const auto add = [&](const std::string& node) {
+    const bool is_whole_device =
+        microvm || (node == "scratch" && shape && shape->windows.sata_disk);
     places.push_back(
-        {node, "/machine/peripheral/disk-" + node + (microvm ? "" : "/virtio-backend")});
+        {node, "/machine/peripheral/disk-" + node + (is_whole_device ? "" : "/virtio-backend")});
   };
   add("scratch");
   for (const auto& disk : vm_.files.attached)

@@ -16,6 +16,8 @@
 #include "runtime/guard/tap.hpp"
 #include "runtime/vm/ovmf.hpp"
 #include "runtime/vm/screen_devices.hpp"
+#include "runtime/vm/tpm.hpp"
+#include "runtime/vm/windows.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -119,12 +121,15 @@ void add_copied_disk(arguments& argv, const std::string& node, const std::string
 
 /// Behind the VM's own disk, which keeps its name in the guest. Disks that were attached come
 /// behind it, whether they are there at the start or not.
-void add_seed(arguments& argv, const std::string& path, bool microvm) {
-  argv.insert(
-      argv.end(),
-      {"-blockdev", "driver=file,node-name=seed-file,read-only=on,filename=" + escape_option(path),
-       "-blockdev", "driver=raw,node-name=seed,read-only=on,file=seed-file"});
-  add_device(argv, "seed", {}, microvm);
+void add_seed(arguments& argv, const qemu_request& r, bool microvm) {
+  argv.insert(argv.end(),
+              {"-blockdev",
+               "driver=file,node-name=seed-file,read-only=on,filename=" + escape_option(r.seed),
+               "-blockdev", "driver=raw,node-name=seed,read-only=on,file=seed-file"});
+  if (r.windows.is)
+    argv.insert(argv.end(), {"-device", windows_seed_device()});
+  else
+    add_device(argv, "seed", {}, microvm);
 }
 
 void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
@@ -151,6 +156,10 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
     else
       add_disk(argv, node, disk.path, "raw");
     if (is_firmware_disk) continue;
+    if (r.windows.is && disk.name.empty()) {
+      argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
+      continue;
+    }
     if (comes_and_goes && !r.disk_ports.empty())
       port =
           static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
@@ -158,36 +167,43 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
                comes_and_goes && !microvm ? name_of_port(port++) : std::string{},
                r.copied ? cannot_trim : "");
   }
-  if (!r.seed.empty()) add_seed(argv, r.seed, microvm);
+  if (!r.seed.empty()) add_seed(argv, r, microvm);
   if (r.copied || r.incoming) argv.emplace_back("-S");
 }
 
-void add_network(arguments& argv, const std::vector<qemu_port>& ports, bool microvm) {
+/// What `-device` takes for its card number `i`.
+std::string card_of(const qemu_request& r, std::size_t i, bool microvm) {
+  if (r.windows.is) return windows_link_device(r, i);
+  return microvm ? "virtio-net-device" : "virtio-net-pci";
+}
+
+void add_network(arguments& argv, const qemu_request& r, bool microvm) {
   // Restricted: the guest reaches neither the host's own services nor the outside.
   std::string network = "user,id=net0,restrict=on";
-  for (const auto& port : ports) network += ",hostfwd=" + text_of_forward(port);
+  for (const auto& port : r.ports) network += ",hostfwd=" + text_of_forward(port);
   argv.insert(argv.end(),
               {"-netdev", network, "-device",
-               std::string{microvm ? "virtio-net-device" : "virtio-net-pci"} + ",netdev=net0"});
+               card_of(r, r.links.size() + r.loose_cards.size(), microvm) + ",netdev=net0"});
 }
 
 void add_taps(arguments& argv, const qemu_request& r, bool microvm) {
   int tap = first_tap_fd;
   for (const auto& link : r.links) {
-    const auto id = "net" + std::to_string(tap - first_tap_fd);
+    const auto number = static_cast<std::size_t>(tap - first_tap_fd);
+    const auto id = "net" + std::to_string(number);
+    const auto card = card_of(r, number, microvm);
+    const bool tells_mtu = link.mtu != 0 && !r.windows.e1000e;  // which hears it by DHCP
     argv.insert(argv.end(), {"-netdev", "tap,id=" + id + ",fd=" + std::to_string(tap++), "-device",
-                             std::string{microvm ? "virtio-net-device" : "virtio-net-pci"} +
-                                 ",netdev=" + id + ",mac=" + link.address +
-                                 (link.mtu == 0 ? "" : ",host_mtu=" + std::to_string(link.mtu))});
+                             card + ",netdev=" + id + ",mac=" + link.address +
+                                 (tells_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
   }
 }
 
 /// The guest finds card, address and link, and nobody there.
 void add_loose_cards(arguments& argv, const qemu_request& r, bool microvm) {
+  auto number = r.links.size();
   for (const auto& address : r.loose_cards)
-    argv.insert(argv.end(),
-                {"-device", std::string{microvm ? "virtio-net-device" : "virtio-net-pci"} +
-                                ",mac=" + address});
+    argv.insert(argv.end(), {"-device", card_of(r, number++, microvm) + ",mac=" + address});
 }
 
 /// For a guest that has one. Behind disks and links, so that no other device changes its place.
@@ -249,6 +265,7 @@ void add_kernel(arguments& argv, const qemu_request& r) {
 }  // namespace
 
 bool is_microvm(const qemu_request& r) noexcept {
+  if (r.tpm || r.windows.is) return false;
   return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty();
 }
 
@@ -298,7 +315,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
                  "-accel",
                  r.accelerator,
                  "-cpu",
-                 cpu_of(r),
+                 cpu_of(r) + hyper_v_options(r),
                  "-smp",
                  std::to_string(r.vcpus) +
                      (r.vcpus_max > r.vcpus ? ",maxcpus=" + std::to_string(r.vcpus_max) : ""),
@@ -329,7 +346,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   if (!r.kernel.empty()) add_kernel(argv, r);
   add_disks(argv, r, microvm);
   add_uefi(argv, r);
-  if (r.user_network || !r.ports.empty()) add_network(argv, r.ports, microvm);
+  if (r.user_network || !r.ports.empty()) add_network(argv, r, microvm);
   add_taps(argv, r, microvm);
   add_loose_cards(argv, r, microvm);
   add_agent(argv, microvm);
@@ -338,6 +355,8 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   // the ISA bus, where it takes no other device's place.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
   if (r.screen && !microvm) add_screen(argv);
+  add_tpm(argv, r);
+  add_windows(argv, r);
   add_plugged(argv, r);
   if (r.incoming) argv.insert(argv.end(), {"-incoming", "defer"});
   return argv;

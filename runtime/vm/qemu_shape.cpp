@@ -38,6 +38,8 @@ machine_shape shape_of(const qemu_request& r) {
   s.seed = !r.seed.empty();
   s.screen = r.screen;
   s.copied = r.copied;
+  s.tpm = r.tpm;
+  s.windows = r.windows;
   s.user_network = r.user_network || !r.ports.empty();
   s.links = r.links;
   s.loose_cards = r.loose_cards;
@@ -59,6 +61,7 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
                    ") are not those that it would get (" + text_of_links(here.links) + ")");
   if (here.kernel != shape.kernel || here.seed != shape.seed)
     return differs("the guest has booted in another way than it would now");
+  if (here.tpm != shape.tpm) return differs("the guest has a TPM on one side only");
   const auto has_port = [&](const std::string& disk) {
     return is_microvm(r) || std::ranges::count(shape.disk_ports, disk) == 1 ||
            std::ranges::find(r.disks, disk, &qemu_disk::id)->name == firmware_disk_name;
@@ -70,6 +73,7 @@ tl::expected<void, error> take_shape(qemu_request& r, const machine_shape& shape
   r.incoming = true;
   r.machine = shape.machine;
   r.cpu = shape.cpu;
+  r.windows = shape.windows;
   r.vcpus = shape.vcpus;
   r.vcpus_max = shape.vcpus_max;
   r.memory_bytes = shape.memory_bytes;

@@ -220,6 +220,7 @@ void vm_entry::host_stops(std::uint64_t now_ms) {
   if (!vm_.lives()) return;
   vm_.state.stopping = true;
   vm_.state.reason = "asked to stop, since its host shuts down";
+  if (!vm_.plan.suspends_with_host) windows_.shut_down();
   reports_.settle();
 }
 
@@ -296,6 +297,7 @@ void vm_entry::power_down() {
   // the power cord: QEMU saves what it can.
   if (!vm_.is_qemu() || !qemu_.is_ready()) return guard_.say("term");
   qemu_.press_power_button();
+  windows_.shut_down();
 }
 
 void vm_entry::pause_or_resume(bool pause) {

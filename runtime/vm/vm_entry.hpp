@@ -27,6 +27,7 @@
 #include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/part_start.hpp"
 #include "runtime/vm/part_suspension.hpp"
+#include "runtime/vm/part_windows.hpp"
 #include "runtime/vm/vm_clock.hpp"
 
 namespace blixard::vm {
@@ -125,6 +126,7 @@ class vm_entry {
                             return snapshots_.is_under_way() || agent_.channel().holds_guest() ||
                                    disks_.is_under_way() || size_.is_under_way();
                           }};
+  windows_guest windows_{vm_, qemu_, agent_};
   vm_health health_{vm_, asking(), agent_.channel()};
   guest_errands errands_{vm_, asking()};
   vm_screen screen_{vm_, qemu_};

@@ -275,6 +275,10 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return "published ports";
     case s::kAfterFieldNumber:
       return "start order";
+    case s::kTpmFieldNumber:
+      return "whether it has a TPM";
+    case s::kNewTpmFieldNumber:
+      return "whether its TPM is to be replaced";
     case s::kOnHostStopFieldNumber:
       return "what happens when its host shuts down";
     case s::kHealthFieldNumber:

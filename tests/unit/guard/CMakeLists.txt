@@ -9,3 +9,5 @@ target_compile_definitions(guard_test PRIVATE VM_TEST_HELPER="$<TARGET_FILE:guar
 add_dependencies(guard_test guard_test_helper)
 
 blixard_test(guard_move_test SOURCES move_test.cpp LINK blixard_guard nlohmann_json::nlohmann_json)
+
+blixard_test(guard_tpm_test SOURCES tpm_test.cpp LINK blixard_guard)

@@ -1,6 +1,8 @@
 file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cpp)
 list(REMOVE_ITEM sources firmware_test.cpp)
 blixard_test(state_firmware_test SOURCES firmware_test.cpp LINK blixard_state)
+list(REMOVE_ITEM sources tpm_state_test.cpp)
+blixard_test(state_tpm_test SOURCES tpm_state_test.cpp LINK blixard_state blixard_consensus)
 blixard_test(state_test
   SOURCES ${sources} ALONE events_test.cpp forecast_test.cpp hosts_test.cpp mobility_test.cpp ranking_test.cpp rights_test.cpp
   LINK blixard_state blixard_consensus)

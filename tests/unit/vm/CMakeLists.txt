@@ -25,3 +25,5 @@ blixard_test(vm_run_state_test SOURCES run_state_test.cpp LINK blixard_vm TIMEOU
 target_compile_definitions(vm_run_state_test PRIVATE
   VM_TEST_HELPER="$<TARGET_FILE:vm_test_helper>")
 add_dependencies(vm_run_state_test vm_test_helper)
+
+blixard_test(vm_windows_test SOURCES windows_test.cpp LINK blixard_vm)

@@ -39,6 +39,8 @@ export const edit = vm => openForm('vm set', {
     stop_timeout: vm.stop_timeout_seconds,
     on_host_stop: vm.on_host_stop,
     screen: vm.screen ? 'on' : 'off',
+    os: vm.windows ? 'windows' : 'other',
+    hardware: vm.windows?.hardware ?? 'auto',
     command: vm.command.map(quoted).join(' '),
   },
   done: (_, line) => sayDone(`${fullName(vm)}: changed`, line),

@@ -50,6 +50,8 @@ function settings(vm) {
     ['Firmware', { bios: 'BIOS', uefi: 'UEFI', secure: 'UEFI with secure boot' }[vm.firmware]],
     ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
     ['Program', vm.command.length > 0 && h('code', vm.command.map(quoted).join(' '))],
+    ['Windows', vm.windows && `disk ${vm.windows.disk}, links ${vm.windows.links}`],
+    ['TPM', vm.tpm !== 'none' && (vm.tpm === 'new' ? '2.0, a new one at its next start' : '2.0')],
     ['Labels', labelLinks(vm.labels)],
     ['Placement', each([
       node && `only on ${hostName(node)}`,

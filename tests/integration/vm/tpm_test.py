@@ -1,0 +1,233 @@
+#!/usr/bin/env python3
+"""A guest counts in its TPM (tpm_guest.s), and finds its count again wherever it goes on. And the machine
+of `--os windows`, as far as other guests can try it.
+"""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import unittest
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "lib"))
+import efi_guest  # noqa: E402
+import writing_guest  # noqa: E402
+from harness import Case, eventually, is_alive, main, run  # noqa: E402
+
+MIB = 1 << 20
+SLOTS = (MIB, MIB + MIB // 2)
+
+
+def setUpModule():
+    for tool in ("qemu-system-x86_64", "swtpm", "as", "objcopy"):
+        if not shutil.which(tool):
+            raise unittest.SkipTest(f"there is no {tool}: nothing was tested")
+
+
+class Guests(Case):
+    def start(self, size):
+        self.nodes = self.cluster(size, "--backend", "qemu", "--network", "off", "--memory", "8G")
+        eventually("the cluster has level 2", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
+
+    def add_counter(self):
+        code, disk = self.folder / "guest.o", self.folder / "guest.raw"
+        subprocess.run(["as", "--32", "-o", code, HERE / "tpm_guest.s"], check=True)
+        subprocess.run(["objcopy", "-O", "binary", code, disk], check=True)
+        os.truncate(disk, MIB)
+        self.nodes.ok("image", "add", "counter", str(disk))
+
+    def vm(self, name="pc"):
+        return eventually("the cluster answers", lambda: self.nodes.ctl("vm", "show", name)[1].get("result"))
+
+    def until(self, holds, name="pc"):
+        return eventually(lambda: f"it is so: {self.vm(name)}", lambda: (lambda vm: holds(vm) and vm)(self.vm(name)))
+
+    def is_in(self, phase, name="pc"):
+        return self.until(lambda vm: vm["phase"] == phase, name)
+
+    def file(self, file, name="pc"):
+        vm = self.vm(name)
+        return self.nodes.node(vm["node"]).data / "vms" / str(vm["id"]) / file
+
+    def plan(self, name="pc"):
+        return json.loads(self.file("spec.json", name).read_text())
+
+    def counts(self, count, name="pc"):
+        """That is the last thing that this run has said."""
+        self.is_in("running", name)
+        log = self.file("console.log", name)
+        said = lambda: re.findall(r"count (\w{4})\n", log.read_text().rpartition("start of")[2])  # noqa: E731
+        self.assertEqual(eventually("the guest counts", lambda: [n for n in said() if int(n, 16) >= count] and said()),
+                         said()[:-1] + [f"{count:04X}"])
+
+    def type(self, text):
+        self.file("console.in").write_text(text)
+
+    def stop(self):
+        self.nodes.ok("vm", "stop", "pc", "--force")
+        self.is_in("stopped")
+
+
+class Tpm(Guests):
+    def disks(self):
+        """The files of its disk `firmware`, on all nodes."""
+        path = pathlib.Path(self.plan()["tpm"]["disk"]).parts[-3:]
+        return [file for node in self.nodes if (file := node.data.joinpath(*path)).exists()]
+
+    def is_kept(self):
+        def everywhere():
+            state = self.file("tpm/tpm2-00.permall").read_bytes()
+            return all(disk.read_bytes().count(state) == 2 for disk in self.disks())
+        eventually("both slots of all copies have the state", everywhere)
+
+    def swtpm(self):
+        guard = json.loads(self.file("state.json").read_text())["guard_pid"]
+        children = pathlib.Path(f"/proc/{guard}/task/{guard}/children").read_text().split()
+        return next(int(pid) for pid in children if pathlib.Path(f"/proc/{pid}/comm").read_text() == "swtpm\n")
+
+    def test_it_follows_its_vm_through_moves_suspension_and_the_loss_of_its_host(self):
+        self.start(3)
+        self.add_counter()
+        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--tpm", "--memory", "32M", "--copies", "2")
+        self.counts(1)
+        vm = self.until(lambda vm: vm["tpm"] == "kept" and [c["state"] for c in vm["disks"][0]["copies"]]
+                        == ["sync"] * 2)
+        other = next(c["node"] for c in vm["disks"][0]["copies"] if c["node"] != vm["node"])
+        self.nodes.ok("vm", "move", "pc", "--to", str(other), "--live")
+        self.assertEqual(self.until(lambda vm: vm["move"] is None)["last_move"]["outcome"], "arrived")
+        self.type("\n")
+        self.counts(2)
+        self.nodes.ok("vm", "suspend", "pc")
+        self.is_in("suspended")
+        self.nodes.ok("vm", "resume", "pc")
+        self.is_in("running")
+        self.type("\n")
+        self.counts(3)
+        self.is_kept()
+        self.assertEqual(len(self.disks()), 2)
+
+        guard, swtpm = json.loads(self.file("state.json").read_text())["guard_pid"], self.swtpm()
+        self.nodes.node(other).kill()
+        os.kill(guard, signal.SIGKILL)
+        eventually("swtpm dies with its guard", lambda: not is_alive(swtpm))
+        self.until(lambda now: now["node"] == vm["node"])
+        self.counts(4)
+
+    def test_it_keeps_its_last_change_is_in_snapshots_and_is_never_made_anew_unasked(self):
+        self.start(1)
+        self.add_counter()
+        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--tpm", "--memory", "32M", "--restart", "never")
+        self.counts(1)
+        self.is_kept()
+        self.nodes.ok("snapshot", "create", "pc", "one")
+        self.assertIn("is up", self.nodes.ctl("vm", "set", "pc", "--new-tpm")[1]["error"]["message"])
+        self.type("o")  # counts, and powers off
+        self.assertIn("the guest powered off", self.is_in("stopped")["reason"])
+        self.assertFalse(self.file("tpm").exists())
+        self.nodes.ok("vm", "start", "pc")
+        self.counts(3)
+
+        self.is_kept()
+        os.kill(self.swtpm(), signal.SIGKILL)
+        self.until(lambda vm: "its TPM has failed: swtpm was killed by signal 9" in vm["reason"])
+        self.stop()
+        self.nodes.ok("vm", "create", "clone", "--image", "one", "--memory", "32M")
+        self.counts(2, "clone")
+
+        for byte, word in ((b"x", "damaged"), (b"\0", "missing")):
+            with self.disks()[0].open("r+b") as disk:
+                for slot in SLOTS:
+                    disk.seek(slot)
+                    disk.write(byte * 8192)
+            self.nodes.ctl("vm", "start", "pc")
+            self.until(lambda vm, word=word: f"the state of its TPM is {word}" in vm["reason"])
+            self.stop()
+        self.assertEqual(self.nodes.ok("vm", "set", "pc", "--new-tpm")["tpm"], "new")
+        self.nodes.ok("vm", "start", "pc")
+        self.counts(1)
+        self.until(lambda vm: vm["tpm"] == "kept")
+        self.stop()
+        self.nodes.ok("vm", "set", "pc", "--new-tpm")  # which the snapshot takes back
+        self.nodes.ok("snapshot", "restore", "pc", "one")
+        self.nodes.ok("vm", "start", "pc")
+        self.counts(2)
+
+
+class Windows(Guests):
+    def generation_id(self, name="pc"):
+        return next(word for word in self.plan(name)["argv"] if word.startswith("vmgenid"))
+
+    def test_a_guest_boots_from_sata_and_from_virtio_and_its_clone_is_another_generation(self):
+        self.start(1)
+        self.add_counter()
+        self.nodes.ok("vm", "create", "pc", "--os", "windows", "--image", "counter", "--memory", "32M",
+                      "--port", "18022:22")
+        self.counts(1)
+        vm = self.until(lambda vm: vm["tpm"] == "kept")
+        self.assertEqual((vm["windows"]["disk"], vm["windows"]["links"], vm["stop_timeout_seconds"], vm["vcpus"]),
+                         ("sata", "e1000e", 600, 2))
+        first = self.generation_id()
+        self.nodes.ok("snapshot", "create", "pc", "one")
+        windows = self.nodes.ok("vm", "set", "pc", "--hardware", "virtio")["windows"]
+        self.assertEqual((windows["disk"], windows["next_disk"], windows["next_links"]), ("sata", "virtio", "virtio"))
+        self.stop()
+        self.nodes.ok("vm", "start", "pc")
+        self.counts(2)
+        self.assertNotIn("ide-hd", str(self.plan()["argv"]))
+        self.assertEqual(self.generation_id(), first)
+        self.nodes.ok("vm", "create", "clone", "--image", "one", "--memory", "32M")
+        self.counts(2, "clone")
+        self.assertEqual(self.vm("clone")["windows"]["disk"], "sata")
+        self.assertNotEqual(self.generation_id("clone"), first)
+
+    def test_uefi_starts_from_sata_beside_a_tpm(self):
+        efi_guest.need()
+        self.start(1)
+        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder))
+        self.nodes.ok("image", "add", "system", str(disk))
+        self.nodes.ok("vm", "create", "pc", "--os", "windows", "--image", "system", "--memory", "128M", "--vcpus", "1")
+        eventually("its loader runs", lambda: efi_guest.said(self.nodes.ctl("vm", "logs", "pc")[1]
+                                                             .get("result", {}).get("lines", [])))
+        self.until(lambda vm: vm["tpm"] == "kept")
+
+    def test_an_installer_on_a_cd_gets_its_key(self):
+        if not shutil.which("xorriso"):
+            self.skipTest("there is no xorriso")
+        self.start(1)
+        (cd := self.folder / "cd").mkdir()
+        # Prints the keys that the BIOS gives it, each with a line's end.
+        (cd / "boot").write_bytes(bytes.fromhex("31c0 cd16 baf803 88e0 0430 ee b00a ee ebef").ljust(2048, b"\0"))
+        subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-b", "boot", "-no-emul-boot", "-o",
+                        self.folder / "setup.iso", cd], check=True, capture_output=True)
+        self.nodes.ok("image", "add", "setup", str(self.folder / "setup.iso"))
+        self.nodes.ok("vm", "create", "pc", "--os", "windows", "--cdrom", "setup", "--firmware", "bios",
+                      "--memory", "32M", "--disk", "1M")
+        self.is_in("running")
+        eventually("Enter is pressed", lambda: f"\n{chr(0x1C + 0x30)}\n" in self.file("console.log").read_text())
+        self.assertIn("Windows 11 installs only with --memory 4G --disk 64G --firmware secure",
+                      run("ctl", "--connect", self.nodes[0].address, "vm", "show", "pc")[1])
+
+    def test_driver_and_clock_of_a_guest_with_an_agent_are_kept_and_the_agent_shuts_it_down(self):
+        guest = writing_guest.with_agent()
+        self.start(1)
+        self.nodes.ok("vm", "create", "pc", "--os", "windows", "--firmware", "bios", "--no-tpm", "--vcpus", "1",
+                      "--memory", "160M", "--disk", "1M", "--health", "agent", "--health-interval", "1", *guest)
+        self.until(lambda vm: (vm["health"] or {}).get("state") == "well")
+        self.nodes.ok("vm", "exec", "pc", "--", "sh", "-c", """
+            date -s @$(($(date +%s) + 19800)); hwclock -w -u
+            mkdir -p /sbin; printf '#!/bin/sh\necho by its agent >/dev/console; poweroff -f' >/sbin/shutdown
+            chmod +x /sbin/shutdown; rmmod button""")
+        vm = self.until(lambda vm: (vm["windows"]["next_disk"], vm["windows"]["clock_offset_seconds"])
+                        == ("virtio", 19800))
+        self.assertEqual((vm["windows"]["disk"], vm["windows"]["next_links"]), ("sata", "e1000e"))
+        self.nodes.ok("vm", "stop", "pc")
+        self.is_in("stopped")
+        self.assertIn("by its agent", self.file("console.log").read_text())
+
+
+if __name__ == "__main__":
+    main()
