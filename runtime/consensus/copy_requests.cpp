@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "messages/cluster.pb.h"
-#include "messages/proto.hpp"
+#include "runtime/consensus/stamped.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/machine.hpp"
@@ -13,11 +13,6 @@ namespace blixard::consensus {
 namespace {
 
 constexpr std::uint64_t again_ns = 2'000'000'000;
-
-slice encode(pb::Command c, std::int64_t unix_ms) {
-  c.set_time_ms(unix_ms);
-  return to_slice(c);
-}
 
 }  // namespace
 
@@ -38,7 +33,7 @@ std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix
       pb::Command stay;
       stay.mutable_vm_move()->set_tenant(vm->spec().tenant());
       stay.mutable_vm_move()->set_name(vm->spec().name());
-      out.push_back(encode(std::move(stay), unix_ms));
+      out.push_back(stamped(std::move(stay), unix_ms));
       continue;
     }
     const auto wanted = state::copies_wanted(*inventory, *vm, unix_ms, patience_ms_);
@@ -46,7 +41,7 @@ std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix
     asked_[id] = now_ns;
     pb::Command c;
     *c.mutable_copy_place() = *wanted;
-    out.push_back(encode(std::move(c), unix_ms));
+    out.push_back(stamped(std::move(c), unix_ms));
   }
   std::ranges::move(drains_.due(m, unix_ms, now_ns), std::back_inserter(out));
   return out;

@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "messages/cluster.pb.h"
-#include "messages/proto.hpp"
 #include "runtime/base/calendar.hpp"
+#include "runtime/consensus/stamped.hpp"
 #include "runtime/state/policies.hpp"
 #include "runtime/state/policy_view.hpp"
 
@@ -91,18 +92,12 @@ void policy_requests::give_runs(const state::machine& m, std::int64_t unix_ms,
 
 std::vector<slice> policy_requests::due(const state::machine& m, std::int64_t unix_ms,
                                         std::uint64_t now_ns) {
-  std::vector<slice> out;
-  if (now_ns < next_ns_) return out;
+  if (now_ns < next_ns_) return {};
   next_ns_ = now_ns + look_every_ns;
   std::vector<pb::Command> commands;
   follow_clock(m.policies().tables(), unix_ms, commands);
   give_runs(m, unix_ms, commands);
-  out.reserve(commands.size());
-  for (auto& c : commands) {
-    c.set_time_ms(unix_ms);
-    out.push_back(to_slice(c));
-  }
-  return out;
+  return stamped(std::move(commands), unix_ms);
 }
 
 }  // namespace blixard::consensus

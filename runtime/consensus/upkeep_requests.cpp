@@ -1,11 +1,12 @@
 #include "runtime/consensus/upkeep_requests.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "messages/cluster.pb.h"
-#include "messages/proto.hpp"
 #include "messages/trash.hpp"
 #include "messages/verified.hpp"
+#include "runtime/consensus/stamped.hpp"
 #include "runtime/state/machine.hpp"
 #include "runtime/state/verify.hpp"
 
@@ -68,18 +69,12 @@ void upkeep_requests::compare_copies(const state::machine& m, std::int64_t unix_
 
 std::vector<slice> upkeep_requests::due(const state::machine& m, std::int64_t unix_ms,
                                         std::uint64_t now_ns) {
-  std::vector<slice> out;
-  if (now_ns < next_ns_ || m.inventory()->level < state::verify_level) return out;
+  if (now_ns < next_ns_ || m.inventory()->level < state::verify_level) return {};
   next_ns_ = now_ns + look_every_ns;
   std::vector<pb::Command> commands;
   empty_trash(m, unix_ms, commands);
   compare_copies(m, unix_ms, commands);
-  out.reserve(commands.size());
-  for (auto& c : commands) {
-    c.set_time_ms(unix_ms);
-    out.push_back(to_slice(c));
-  }
-  return out;
+  return stamped(std::move(commands), unix_ms);
 }
 
 }  // namespace blixard::consensus
