@@ -83,6 +83,7 @@ class jobs::fetching {
   [[nodiscard]] checked check_wishes() const;
   [[nodiscard]] tl::expected<std::vector<backup_target>, error> targets() const;
   [[nodiscard]] checked find();
+  [[nodiscard]] tl::expected<std::uint64_t, error> id_of_living() const;
   [[nodiscard]] checked choose(std::vector<pb::StoredBackup> all);
   [[nodiscard]] checked read_manifest();
   [[nodiscard]] checked check_vm();
@@ -99,6 +100,10 @@ class jobs::fetching {
   [[nodiscard]] std::uint64_t task() const { return job_.task.standing().id; }
   /// The cluster has asked for it, at night: it knows that there should be a backup.
   [[nodiscard]] bool is_regular() const { return static_cast<bool>(job_.watcher.goes_on); }
+  /// The cluster keeps what has come of a VM's newest backup on its own targets.
+  [[nodiscard]] bool keeps_verdict() const {
+    return wanted_.has_test() && wanted_.taken().empty() && wanted_.from().secrets().empty();
+  }
   [[nodiscard]] tl::expected<pb::Answer, error> propose(pb::Command c) const {
     if (job_.who.via() != 0) *c.mutable_who() = job_.who;
     return all_.ask(job_, [&](auto done) { all_.others_.propose(c, std::move(done)); });
@@ -188,27 +193,48 @@ checked jobs::fetching::find() {
   });
 }
 
-/// Another cluster with the same target may have a VM of this name: its backups count only where
-/// this one has none.
+/// 0: no VM has the name now.
+tl::expected<std::uint64_t, error> jobs::fetching::id_of_living() const {
+  pb::Query q;
+  q.mutable_vm_show()->set_tenant(tenant_);
+  q.mutable_vm_show()->set_name(wanted_.vm());
+  const auto shown = all_.ask(job_, [&](auto done) { all_.others_.look_up(q, std::move(done)); });
+  if (shown) return shown->vm().id();
+  if (shown.error().code == errc::not_found) return 0;
+  return tl::unexpected(shown.error());
+}
+
+/// Earlier VMs may have had the name, and VMs of other clusters with the same target. Their backups
+/// count only where the living VM has none, and never for its verdict.
 checked jobs::fetching::choose(std::vector<pb::StoredBackup> all) {
+  const auto living = id_of_living();
+  if (!living) return tl::unexpected(living.error());
   std::ranges::stable_sort(all, {}, &pb::StoredBackup::taken_ms);
-  auto ours = all;
-  std::erase_if(ours, [cluster = all_.others_.cluster()](const pb::StoredBackup& one) {
-    return one.store().cluster() != cluster;
-  });
-  auto found = backups::find_backup(ours, wanted_.taken());
-  if (!found && !is_regular()) {
-    found = backups::find_backup(all, wanted_.taken());
-    if (found) add_note("it is a backup of cluster " + hex_digits(found->store().cluster()));
-  }
-  if (!found) {
+  const auto cluster = all_.others_.cluster();
+  const auto newest = [&](const auto& counts) {
+    auto some = all;
+    std::erase_if(some, [&](const pb::StoredBackup& one) { return !counts(one.store()); });
+    return backups::find_backup(some, wanted_.taken());
+  };
+  auto found = newest([its = backups::path_of_vm(cluster, tenant_, wanted_.vm(), *living)](
+                          const pb::BackupStore& s) { return s.path().starts_with(its); });
+  const bool is_its_own = found.has_value();
+  if (!found) found = newest([&](const pb::BackupStore& s) { return s.cluster() == cluster; });
+  if (!found && !is_regular()) found = newest([](const pb::BackupStore&) { return true; });
+  const auto see = all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`";
+  const auto has_none = [&](const std::string& more, const std::string& hint) {
     is_bad_ = is_regular();
     return tl::unexpected(
-        make_error(errc::not_found,
-                   "VM '" + wanted_.vm() + "' has no good backup" +
-                       (wanted_.taken().empty() ? "" : " that was taken at this time"),
-                   all.empty() ? "see `backup list`" : "see `backup list " + wanted_.vm() + "`"));
-  }
+        make_error(errc::not_found, "VM '" + wanted_.vm() + "' has no good backup" + more, hint));
+  };
+  if (!found) return has_none(wanted_.taken().empty() ? "" : " that was taken at this time", see);
+  if (*living != 0 && !is_its_own && keeps_verdict())
+    return has_none(" of its own: those of that name are of another VM",
+                    "`backup run " + wanted_.vm() + "` makes one; --taken TIME tests one of those");
+  if (found->store().cluster() != cluster)
+    add_note("it is a backup of cluster " + hex_digits(found->store().cluster()));
+  else if (*living != 0 && !is_its_own)
+    add_note("it is a backup of an earlier VM of that name");
   backup_ = std::move(*found);
   out_.set_taken_ms(backup_.taken_ms());
   return {};
@@ -345,7 +371,6 @@ tl::expected<pb::BackupTest, error> jobs::fetching::watch() const {
   return tl::unexpected(job_.no_room.code == errc::ok ? all_.why_not(job_) : job_.no_room);
 }
 
-/// The cluster keeps what has come of a VM's newest backup on its own targets.
 checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
   const bool names_none = !seen && seen.error().code == errc::not_found && backup_.id().empty();
   if (!seen && (!goes_on() || (names_none && !is_regular()))) return tl::unexpected(seen.error());
@@ -357,7 +382,7 @@ checked jobs::fetching::judge(const tl::expected<pb::BackupTest, error>& seen) {
     *test.mutable_why() = words::said(words::bounded(seen.error().message, verdict_max_bytes));
   }
   test.set_taken_ms(backup_.taken_ms());
-  if (wanted_.taken().empty() && wanted_.from().secrets().empty()) {
+  if (keeps_verdict()) {
     job_.is_proposed = true;
     pb::Command c;
     c.mutable_backup_tested()->set_task(task());

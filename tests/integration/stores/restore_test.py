@@ -153,6 +153,7 @@ class Restore(BackedUp):
 
         # A disk that names a file of the host.
         (store,) = self.target.glob("default/web.*")
+        shutil.copytree(store, self.folder / "whole")
         stage = self.folder / "stage"
         restic.by_hand(store, "restore", "latest", "--target", str(stage))
         subprocess.run(["qemu-img", "rebase", "-u", "-F", "raw", "-b", self.folder / "web", stage / "disk.qcow2"],
@@ -169,6 +170,15 @@ class Restore(BackedUp):
             pack.write_bytes(bytes(b ^ 1 for b in pack.read_bytes()))
         self.assertRegex(self.refusal(node, "backup", "test", "web"), "has failed its test: .* damaged")
         self.has_only(node, "web")
+
+        # What an earlier VM of the name has left says nothing of this one.
+        node.ok("vm", "delete", "web", "--now")
+        node.ok("wait", "vm", "web", "--for", "deleted")
+        node.ok("vm", "create", "web", "--image", "web", "--memory", "32M", "--stopped")
+        shutil.rmtree(store)
+        shutil.copytree(self.folder / "whole", store)
+        self.assertIn("has no good backup of its own", self.refusal(node, "backup", "test", "web", "--within", "1"))
+        self.assertIsNone(node.ok("vm", "show", "web")["policies"][0]["test"])
 
 
 if __name__ == "__main__":
