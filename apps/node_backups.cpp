@@ -1,6 +1,8 @@
 #include "apps/node_backups.hpp"
 
+#include <algorithm>
 #include <caf/send.hpp>
+#include <chrono>
 #include <filesystem>
 #include <utility>
 
@@ -29,8 +31,9 @@ std::unique_ptr<backups::service> make_backup_service(
     caf::anon_send(to.images, actors::image_command{
                                   std::make_shared<const pb::Command>(std::move(c)), nullptr});
   };
-  s.has_lease = [&facts] {
-    return net::boottime_ns() < facts.lease_ends_ns.load(std::memory_order_relaxed);
+  s.here.lease_left = [&facts] {
+    const auto ends_ns = facts.lease_ends_ns.load(std::memory_order_relaxed);
+    return std::chrono::milliseconds{(ends_ns - std::min(ends_ns, net::boottime_ns())) / 1'000'000};
   };
   s.log = std::move(log);
   return std::make_unique<backups::service>(std::move(s));

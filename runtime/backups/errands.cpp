@@ -72,6 +72,7 @@ class errand_run {
 
   void add(pb::StoredBackup backup) {
     backup.mutable_store()->set_is_ours(backup.store().cluster() == facts_.cluster);
+    backup.clear_disks();
     *report_.add_backups() = std::move(backup);
   }
 

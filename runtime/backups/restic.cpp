@@ -28,12 +28,24 @@ using steady = std::chrono::steady_clock;
 
 constexpr int look_every_ms = 100;
 constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // the first ones count
+constexpr auto tell_every = 250ms;
 constexpr auto cleans_up_within = 3s;
 /// What waits for a dead NFS server may not even die.
 constexpr auto dies_within = 5s;
 
 /// Its descriptors.
-enum slot : std::uint8_t { in, out, err, passphrase, s3_keys, authority, ssh_key, hosts, slots };
+enum slot : std::uint8_t {
+  in,
+  out,
+  err,
+  passphrase,
+  s3_keys,
+  authority,
+  ssh_key,
+  hosts,
+  lease,
+  slots
+};
 
 std::string path_of(slot s) { return "/dev/fd/" + std::to_string(s); }
 
@@ -61,6 +73,22 @@ std::string ssh_command(const backup_target& t) {
          of_restic(err) + "'";
 }
 
+/// Seconds, as `read -t` takes them. With 0 it would not read.
+std::string lease_text(const restic_options& options) {
+  const auto left = std::clamp<std::chrono::milliseconds>(options.lease_left(), 1ms, 1h).count();
+  return std::to_string(left / 1000) + "." + std::to_string(1000 + left % 1000).substr(1);
+}
+
+/// The watchdog is there before the program is. It ends their group of processes when it hears
+/// nothing in time, and when we hang up.
+std::vector<std::string> watchdog_before(const restic_options& options) {
+  const auto fd = std::to_string(lease);
+  return {find_program("bash"), "--norc", "-c",
+          R"({ left=$0; while read -r -t "$left" left; do :; done; kill -KILL 0; } <&)" + fd +
+              R"( &>/dev/null & exec "$@" )" + fd + "<&-",
+          lease_text(options)};
+}
+
 std::vector<std::string> arguments(const backup_target& t, const std::string& path,
                                    const restic_call& call, const restic_options& options) {
   std::vector<std::string> all{find_program("restic"), "--no-cache",      "--repo",
@@ -76,7 +104,10 @@ std::vector<std::string> arguments(const backup_target& t, const std::string& pa
   }
   if (options.upload_kib != 0) add("--limit-upload", std::to_string(options.upload_kib));
   all.insert(all.end(), call.words.begin(), call.words.end());
-  return in_background(all);
+  if (!options.lease_left) return in_background(all);
+  auto watched = watchdog_before(options);
+  watched.insert(watched.end(), all.begin(), all.end());
+  return in_background(watched);
 }
 
 /// In a session of its own, without a terminal. 0: it was not started, see errno.
@@ -118,9 +149,13 @@ pid_t start(const std::vector<std::string>& argv, const std::string& folder,
 /// A restic that runs: hears it out, or ends it.
 class child {
  public:
-  child(pid_t pid, unique_fd output, unique_fd errors, const restic_call& call,
+  child(pid_t pid, std::array<unique_fd, 2> heard, unique_fd watchdog, const restic_call& call,
         const restic_options& options)
-      : pid_(pid), pipes_{std::move(output), std::move(errors)}, call_(call), options_(options) {}
+      : pid_(pid),
+        pipes_(std::move(heard)),
+        watchdog_(std::move(watchdog)),
+        call_(call),
+        options_(options) {}
 
   /// The diagnosis is valid as long as this is.
   tl::expected<std::string, diagnosis> wait() {
@@ -130,6 +165,7 @@ class child {
         end(why->cause != trouble::stopped);
         return tl::unexpected(*why);
       }
+      tell_watchdog();
     }
     while (hear(0)) {
     }
@@ -145,6 +181,14 @@ class child {
   bool has_ended() {
     if (int status = 0; !status_ && ::waitpid(pid_, &status, WNOHANG) == pid_) status_ = status;
     return status_.has_value();
+  }
+
+  /// What does not fit into the pipe is lost, and the lease is shorter by that.
+  void tell_watchdog() {
+    if (!options_.lease_left || steady::now() - told_ < tell_every) return;
+    told_ = steady::now();
+    const auto line = lease_text(options_) + "\n";
+    [[maybe_unused]] const auto written = ::write(watchdog_.get(), line.data(), line.size());
   }
 
   /// False: it has said nothing for so long.
@@ -226,6 +270,7 @@ class child {
 
   const pid_t pid_;
   std::array<unique_fd, 2> pipes_;  // its output and its errors, while they are open
+  unique_fd watchdog_;
   const restic_call& call_;
   const restic_options& options_;
   std::optional<int> status_;
@@ -235,6 +280,7 @@ class child {
   std::string bar_;
   std::uint64_t done_ = 0;
   steady::time_point advanced_ = steady::now();
+  steady::time_point told_ = steady::now();
 };
 
 struct pipe_ends {
@@ -293,14 +339,20 @@ tl::expected<std::string, failure> run_restic(const backup_target& target, const
                          in_memory(target.known_hosts)};
   pipe_ends output;
   pipe_ends errors;
-  const pid_t pid =
-      start(arguments(target, path, call, options), call.folder,
-            {given[0].get(), call.output >= 0 ? call.output : output.said.get(), errors.said.get(),
-             given[1].get(), given[2].get(), given[3].get(), given[4].get(), given[5].get()});
+  pipe_ends watchdog;  // its other end stays open here, so that no write raises SIGPIPE
+  (void)::fcntl(watchdog.said.get(), F_SETFL, O_NONBLOCK);
+  const pid_t pid = start(arguments(target, path, call, options), call.folder,
+                          {given[0].get(), call.output >= 0 ? call.output : output.said.get(),
+                           errors.said.get(), given[1].get(), given[2].get(), given[3].get(),
+                           given[4].get(), given[5].get(), watchdog.heard.get()});
   if (pid == 0) return fail({trouble::other, "it could not be started: " + system_text()});
   output.said.reset();
   errors.said.reset();
-  child running{pid, std::move(output.heard), std::move(errors.heard), call, options};
+  child running{pid,
+                {std::move(output.heard), std::move(errors.heard)},
+                std::move(watchdog.said),
+                call,
+                options};
   auto said = running.wait();
   if (!said) return fail(said.error());
   return std::move(*said);

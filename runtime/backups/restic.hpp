@@ -3,6 +3,10 @@
 // It gets its secrets as files in memory that it inherits: they are in no argument, no variable and
 // on no disk. It has nothing else of this process, runs behind everything else on one processor,
 // and dies with the thread that started it. Whatever it says is taken for its cause (trouble.hpp).
+//
+// A node that stands still cannot kill it. So one that works under a lease has a watchdog beside
+// it, which is told again and again how long the lease lasts, and kills it when that time has
+// passed.
 #pragma once
 
 #include <chrono>
@@ -23,6 +27,8 @@ struct restic_options {
   /// In bytes, while files are stored or fetched. `total` is 0 where it is not known.
   std::function<void(std::uint64_t done, std::uint64_t total)> progress = {};
   std::uint32_t upload_kib = 0;  // a second; 0: no limit
+  /// Of the node. Empty: it needs none.
+  std::function<std::chrono::milliseconds()> lease_left = {};
 };
 
 struct restic_call {

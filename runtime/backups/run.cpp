@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include <chrono>
+#include <algorithm>
 #include <filesystem>
 #include <utility>
 #include <vector>
@@ -10,8 +10,8 @@
 #include "messages/retention.hpp"
 #include "messages/vm_next.hpp"
 #include "runtime/backups/catalog.hpp"
+#include "runtime/backups/packing.hpp"
 #include "runtime/backups/store.hpp"
-#include "runtime/base/process.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/base/unix_time.hpp"
 #include "runtime/repl/manifest.hpp"
@@ -32,19 +32,6 @@ checked as_checked(const store::done& done) {
   return done ? checked{} : checked{tl::unexpected<error>(done.error())};
 }
 
-/// restic would read a hole as it reads data; a qcow2 has none.
-checked pack(const std::string& raw, const std::string& to, const std::function<bool()>& goes_on) {
-  const auto program = find_program("qemu-img");
-  if (program.empty())
-    return tl::unexpected(make_error(errc::unsupported, "qemu-img is not installed on this host",
-                                     "apt-get install qemu-utils"));
-  const auto done =
-      run_program(in_background({program, "convert", "-f", "raw", "-O", "qcow2", raw, to}),
-                  {.limit = std::chrono::milliseconds{0}, .errors_only = true, .goes_on = goes_on});
-  if (done.ok()) return {};
-  return tl::unexpected(make_error(errc::invalid_state, "qemu-img failed: " + done.reason()));
-}
-
 class backup_run {
  public:
   backup_run(const assignment& work, const workplace& here, backup_target target,
@@ -58,9 +45,11 @@ class backup_run {
             .goes_on = goes_on,
             .progress = [&watch](std::uint64_t done,
                                  std::uint64_t total) { watch(pb::Task::SENDING, done, total); },
-            .upload_kib = run_.upload_kib()} {
+            .upload_kib = run_.upload_kib(),
+            .lease_left = here.lease_left} {
     backup_.set_policy(run_.policy());
     backup_.set_date(run_.date());
+    backup_.set_asked(!run_.is_owed());
   }
 
   pb::RunEnd go() {
@@ -108,6 +97,8 @@ class backup_run {
     if (is(found, trouble::damaged)) return leave_store(found.error());
     if (!found) return tl::unexpected(found.error());
     former_ = std::move(*found);
+    for (const auto& one : former_)
+      if (one.good()) parent_ = one;
     return former_.empty() ? name_store() : store::done{};
   }
 
@@ -135,6 +126,8 @@ class backup_run {
   checked gather() {
     auto done = make_folder(here_.folder).and_then([this] { return make_folder(files()); });
     backup_.set_taken_ms(unix_time_ms());
+    // A file of this run could have the time of one of that.
+    if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
     if (done)
       done = run_.vm_id() == 0 ? work_.save_state(files() + "/" + state_file, options_.goes_on)
                                : gather_vm();
@@ -143,6 +136,17 @@ class backup_run {
          it.increment(unknown))
       backup_.set_bytes(backup_.bytes() + it->file_size(unknown));
     return done;
+  }
+
+  /// Where there are stand-ins: from another snapshot, and without any.
+  store::done gather_whole() {
+    if (std::exchange(stand_ins_, 0) == 0) return {};
+    parent_.Clear();
+    backup_.clear_bytes();
+    backup_.clear_disks();
+    std::error_code ignored;
+    fs::remove_all(here_.folder, ignored);
+    return gather().map_error([](const error& why) { return failure{why}; });
   }
 
   checked gather_vm() {
@@ -170,27 +174,36 @@ class backup_run {
     backup_.set_frozen(about.frozen);
     for (const auto& file : image->files())
       if (done) done = add_disk(file, about);
-    return done.and_then(
-        [&] { return write_file(files() + "/" + manifest_file, repl::text_of(about), false); });
+    const auto path = files() + "/" + manifest_file;
+    return done.and_then([&] { return write_file(path, repl::text_of(about), false); })
+        .and_then([&] { return set_modified(path, backup_.taken_ms()); });
   }
 
   [[nodiscard]] std::string raw_of(const pb::ImageFile& file) const {
     return here_.folder + "/raw-" + file.disk();
   }
 
-  checked add_disk(const pb::ImageFile& file, repl::manifest& about) const {
+  checked add_disk(const pb::ImageFile& file, repl::manifest& about) {
     repl::manifest::file entry;
     entry.disk = file.disk();
     entry.path = files() + "/" + disk_file(file.disk());
     entry.disk_bytes = file.disk_bytes();
-    auto done = here_.has_room_for(raw_of(file)).and_then([&] {
-      return pack(raw_of(file), entry.path, options_.goes_on);
-    });
+    const auto& known = parent_.disks();
+    const auto former = std::ranges::find(known, file.disk(), &pb::PackedDisk::name);
+    auto packed = pack_disk({.raw = raw_of(file),
+                             .to = entry.path,
+                             .now_ms = backup_.taken_ms(),
+                             .former = former == known.end() ? nullptr : &*former,
+                             .has_room_for = here_.has_room_for,
+                             .goes_on = options_.goes_on});
     ::unlink(raw_of(file).c_str());
-    std::error_code unknown;
-    entry.bytes = fs::file_size(entry.path, unknown);
+    if (!packed) return tl::unexpected(packed.error());
+    if (packed->packed_ms() != backup_.taken_ms()) ++stand_ins_;
+    packed->set_name(file.disk());
+    entry.bytes = packed->bytes();
     about.files.push_back(std::move(entry));
-    return done;
+    *backup_.add_disks() = std::move(*packed);
+    return {};
   }
 
   // ---------------------------------------------------------------- the store
@@ -198,16 +211,33 @@ class backup_run {
   store::done put() {
     auto done = put_once();
     if (!done && done.error().cause == trouble::damaged)
-      done = leave_store(done.error()).and_then([this] { return put_once(); });
+      done = leave_store(done.error()).and_then([this] { return gather_whole(); }).and_then([this] {
+        return put_once();
+      });
     // What this attempt has left there takes the room that others need.
     if (!done && done.error().cause == trouble::full && run_.attempt() <= 1)
       (void)store_at(number_).prune(false);
     return done;
   }
 
+  /// restic reads a stand-in where the store lacks a piece of its file, and then says that it has
+  /// failed. Whatever its reason, such a backup must never become good.
+  tl::expected<store::added, failure> add_files(const store& to) {
+    const auto add = [&] {
+      return to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_,
+                    stand_ins_ == 0 ? std::string{} : parent_.id());
+    };
+    auto added = add();
+    const bool is_doubtful =
+        added ? added->unread != stand_ins_ : added.error().cause == trouble::other;
+    if (stand_ins_ == 0 || !is_doubtful) return added;
+    if (auto now = to.list()) former_ = std::move(*now);  // with that one, to be forgotten
+    return gather_whole().and_then(add);
+  }
+
   store::done put_once() {
     const auto to = store_at(number_);
-    const auto added = to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_);
+    const auto added = add_files(to);
     if (!added) return tl::unexpected(added.error());
     end_.set_added_bytes(added->bytes);
     watch_(pb::Task::CHECKING, 0, 0);
@@ -226,9 +256,9 @@ class backup_run {
       if (!one.good()) out.push_back(one.id());
       if (!one.good() || one.policy() != run_.policy()) continue;
       own.push_back(&one);
-      dates.push_back({one.date(), one.taken_ms()});
+      dates.push_back({one.date(), one.taken_ms(), one.asked()});
     }
-    dates.push_back({backup_.date(), backup_.taken_ms()});
+    dates.push_back({backup_.date(), backup_.taken_ms(), backup_.asked()});
     for (const auto i : to_forget(dates, run_.keep(), run_.date()))
       if (i < own.size()) out.push_back(own[i]->id());
     return out;
@@ -253,6 +283,8 @@ class backup_run {
   const restic_options options_;
   int number_ = 1;                        // of the store
   std::vector<pb::StoredBackup> former_;  // in that
+  pb::StoredBackup parent_;               // the last good one of these
+  std::uint64_t stand_ins_ = 0;           // among the files, for those of `parent_` (packing.hpp)
   pb::StoredBackup backup_;
   pb::RunEnd end_;
 };

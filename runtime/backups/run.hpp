@@ -10,6 +10,7 @@
 // VM.ID-2.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -49,6 +50,8 @@ struct workplace {
   std::function<std::string(const pb::ImageFile&)> path_of;
   /// Whether there is room for a second copy of that file.
   std::function<checked(const std::string& path)> has_room_for;
+  /// 0: it has none. Any thread.
+  std::function<std::chrono::milliseconds()> lease_left;
 };
 
 /// What came of it, without id and node. `goes_on` is asked several times a second. Blocks.

@@ -86,7 +86,7 @@ void service::work() {
   std::filesystem::remove_all(settings_.here.folder, ignored);
   while (const auto taken = next()) {
     const auto& run = taken->run;
-    while (!settings_.has_lease() && wait_during(run, look_for_lease)) {
+    while (!has_lease() && wait_during(run, look_for_lease)) {
     }
     pb::Command c;
     auto& end = *c.mutable_run_end();
@@ -104,9 +104,11 @@ pb::RunEnd service::attempt(const assignment& work) {
   using clock = std::chrono::steady_clock;
   const auto& run = work.run;
   std::atomic<bool> lost_lease{false};  // for good. Snapshots are watched from another thread
+  const auto until = clock::now() + std::chrono::seconds{run.limit_seconds()};
+  const auto is_overdue = [&] { return run.limit_seconds() != 0 && clock::now() >= until; };
   const std::function<bool()> goes_on = [&] {
-    if (!settings_.has_lease()) lost_lease = true;
-    return is_wanted(run) && !cancelled_ && !lost_lease;
+    if (!has_lease()) lost_lease = true;
+    return is_wanted(run) && !cancelled_ && !lost_lease && !is_overdue();
   };
   std::atomic<clock::time_point> said{clock::now()};
   const watcher watch = [&](pb::Task::Step step, std::uint64_t done, std::uint64_t total) {
@@ -126,6 +128,8 @@ pb::RunEnd service::attempt(const assignment& work) {
   if (end.error() == 0 || goes_on()) return end;
   end.set_error(static_cast<std::uint32_t>(lost_lease ? errc::unavailable : errc::cancelled));
   end.set_said(lost_lease ? "its node lost touch with the cluster" : "it was stopped");
+  end.set_overdue(!lost_lease && is_overdue());
+  if (end.overdue()) end.set_said("it was ended at its time limit");
   return end;
 }
 

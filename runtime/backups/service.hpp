@@ -5,6 +5,7 @@
 //              ─► hear(id, cancelled): another id, or none, kills what runs
 //
 // A run is also killed when the node's lease ends: the cluster may give it to another node then.
+// And at its time limit, since the node's other VMs wait for it.
 #pragma once
 
 #include <atomic>
@@ -30,7 +31,6 @@ class service {
     workplace here;  // its cluster comes with start()
     /// Has a command decided. It may be lost. Any thread.
     std::function<void(pb::Command)> propose;
-    std::function<bool()> has_lease;
     std::function<void(const char* level, const std::string&)> log;
     std::chrono::milliseconds say_again{3000};  // its end, and its progress
   };
@@ -63,6 +63,7 @@ class service {
   void work();
   [[nodiscard]] std::optional<assignment> next();
   [[nodiscard]] pb::RunEnd attempt(const assignment& work);
+  [[nodiscard]] bool has_lease() const { return settings_.here.lease_left().count() > 0; }
   [[nodiscard]] bool is_wanted(const pb::Run& run) const;
   /// False: that run is gone by then.
   [[nodiscard]] bool wait_during(const pb::Run& run, std::chrono::milliseconds time);

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "messages/unique_fd.hpp"
 #include "runtime/base/hex.hpp"
@@ -22,10 +23,35 @@ using json = nlohmann::json;
 /// With work on all data: a large index is loaded without a word, and a slow line takes its time.
 constexpr std::chrono::minutes long_patience{30};
 constexpr std::size_t id_bytes = 4;
+constexpr std::string_view disk_tag = "disk=";
 
 std::string text_in(const json& j, const char* key) {
   const auto it = j.find(key);
   return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
+}
+
+/// disk=NAME:FINGERPRINT:BYTES:TIME
+std::string tag_of(const pb::PackedDisk& disk) {
+  return std::string{disk_tag} + disk.name() + ":" + hex_of(disk.fingerprint()) + ":" +
+         std::to_string(disk.bytes()) + ":" + std::to_string(disk.packed_ms());
+}
+
+/// One that is not understood is left out: that disk is read again.
+void add_disk_of(const std::string& tag, pb::StoredBackup& to) {
+  if (!tag.starts_with(disk_tag)) return;
+  std::istringstream parts{tag.substr(disk_tag.size())};
+  const auto next = [&parts] {
+    std::string part;
+    std::getline(parts, part, ':');
+    return part;
+  };
+  pb::PackedDisk disk;
+  disk.set_name(next());
+  disk.set_fingerprint(bytes_of_hex(next()));
+  disk.set_bytes(parse_unsigned(next(), INT64_MAX).value_or(0));
+  disk.set_packed_ms(static_cast<std::int64_t>(parse_unsigned(next(), INT64_MAX).value_or(0)));
+  if (disk.bytes() != 0 && disk.packed_ms() != 0 && disk.packed_ms() <= to.taken_ms())
+    *to.add_disks() = std::move(disk);
 }
 
 pb::StoredBackup backup_of(const tagged& snapshot) {
@@ -37,13 +63,17 @@ pb::StoredBackup backup_of(const tagged& snapshot) {
   out.set_bytes(snapshot.number("bytes"));
   out.set_frozen(snapshot.has("frozen"));
   out.set_good(snapshot.has("good"));
+  out.set_asked(snapshot.has("asked"));
+  for (const auto& tag : snapshot.tags) add_disk_of(tag, out);
   return out;
 }
 
 std::string tags_of(const pb::StoredBackup& b) {
-  return "taken=" + std::to_string(b.taken_ms()) + ",policy=" + b.policy() +
-         ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
-         (b.frozen() ? ",frozen" : "");
+  auto out = "taken=" + std::to_string(b.taken_ms()) + ",policy=" + b.policy() +
+             ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
+             (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "");
+  for (const auto& disk : b.disks()) out += "," + tag_of(disk);
+  return out;
 }
 
 }  // namespace
@@ -158,17 +188,22 @@ store::done store::create() const { return change({{"init"}}); }
 
 /// Files, and no pipe: of a writer that dies, restic would store the half and call it whole.
 tl::expected<store::added, failure> store::add(const std::string& folder, const std::string& host,
-                                               const pb::StoredBackup& about) const {
-  const auto said =
-      write({.words = {"backup", "--json", "--force", "--host", host, "--tag", tags_of(about), "."},
-             .patience = long_patience,
-             .folder = folder});
+                                               const pb::StoredBackup& about,
+                                               const std::string& parent) const {
+  restic_call call{.words = {"backup", "--json"}, .patience = long_patience, .folder = folder};
+  if (parent.empty())
+    call.words.emplace_back("--force");
+  else
+    call.words.insert(call.words.end(), {"--parent", parent, "--ignore-inode", "--ignore-ctime"});
+  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about), "."});
+  const auto said = write(call);
   if (!said) return tl::unexpected(said.error());
   const auto at = std::min(said->rfind(R"({"message_type":"summary")"), said->size());
   const auto summary = json::parse(said->substr(at, said->find('\n', at) - at), nullptr, false);
   const auto id = text_in(summary, "snapshot_id");
   if (bytes_of_hex(id).empty()) return tl::unexpected(not_understood());
-  return added{id, summary.value("data_added", std::uint64_t{0})};
+  return added{id, summary.value("data_added", std::uint64_t{0}),
+               summary.value("files_unmodified", std::uint64_t{0})};
 }
 
 store::done store::note(const std::vector<std::string>& tags) const {

@@ -73,11 +73,14 @@ class store {
   [[nodiscard]] done create() const;
   struct added {
     std::string id;
-    std::uint64_t bytes = 0;  // that the store did not have, before compression
+    std::uint64_t bytes = 0;   // that the store did not have, before compression
+    std::uint64_t unread = 0;  // files whose content is the parent's
   };
-  /// All files of the folder, as a backup that is not good yet.
+  /// All files of the folder, as a backup that is not good yet. `parent`: the id of a backup from
+  /// which restic takes the files that have the same size and time there; empty: it reads all.
   [[nodiscard]] tl::expected<added, failure> add(const std::string& folder, const std::string& host,
-                                                 const pb::StoredBackup& about) const;
+                                                 const pb::StoredBackup& about,
+                                                 const std::string& parent) const;
   /// A snapshot that is there for its tags.
   [[nodiscard]] done note(const std::vector<std::string>& tags) const;
   /// Whether all backups have all their pieces. `part`, from 1 to `parts`: that share of the pieces

@@ -15,8 +15,9 @@ enum class policy_bug : std::uint8_t {
   date_due_twice,         // a date that the leader has proposed twice is due twice
   lost_run_is_done,       // no further attempt follows one whose node was lost
   cover_outlives_label,   // a VM that has lost its label is still backed up
+  backup_of_old_copy,     // a node whose copy of the disk misses writes does the run
 };
-inline constexpr int policy_bug_count = static_cast<int>(policy_bug::cover_outlives_label) + 1;
+inline constexpr int policy_bug_count = static_cast<int>(policy_bug::backup_of_old_copy) + 1;
 
 #ifdef BLIXARD_PLANTED_BUGS
 inline policy_bug the_planted_policy_bug = policy_bug::none;

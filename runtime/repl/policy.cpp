@@ -8,6 +8,7 @@
 #include <memory>
 #include <utility>
 
+#include "messages/run_limit.hpp"
 #include "runtime/base/backup_target.hpp"
 #include "runtime/base/calendar.hpp"
 #include "runtime/base/names.hpp"
@@ -61,6 +62,9 @@ constexpr std::array shared_flags{
     flag_spec{.name = "--limit-upload",
               .value = "SIZE",
               .help = "at most so much a second for each backup, or none [none]"},
+    flag_spec{.name = "--time-limit",
+              .value = "TIME",
+              .help = "end a backup or a snapshot that takes longer, such as 90m [12h]"},
     on_or_off("--test", "restore one VM each time, and see whether it boots [on]"),
     flag_spec{.name = "--expect",
               .value = "TEXT",
@@ -194,6 +198,17 @@ checked read_upload(std::string_view text, P& to) {
   return {};
 }
 
+/// A plain number would be seconds, and be meant as hours.
+checked read_limit(std::string_view text, P& to) {
+  const auto seconds = parse_duration_ms(text).value_or(0) / 1000;
+  if (seconds == 0 || seconds > run_limit::most_seconds || parse_fraction(text, {0, 1e9}))
+    return refuse("--time-limit: " + build::quoted(text) + " is not a time from 1s to " +
+                      run_limit::text_of(run_limit::most_seconds),
+                  "with its unit, such as 90m or 36h");
+  to.set_limit_seconds(static_cast<std::uint32_t>(seconds));
+  return {};
+}
+
 template <void (P::*Set)(bool)>
 checked read_switch(std::string_view text, P& to) {
   if (text != "on" && text != "off") return refuse(build::quoted(text) + " is neither on nor off");
@@ -241,6 +256,7 @@ checked read_flags(const invocation& i, pb::PolicySet& to) {
   read("--keep", P::kKeepFieldNumber, read_keep);
   read("--to", P::kUrlFieldNumber, read_url);
   read("--limit-upload", P::kUploadKibFieldNumber, read_upload);
+  read("--time-limit", P::kLimitSecondsFieldNumber, read_limit);
   read("--test", P::kTestsFieldNumber, read_switch<&P::set_tests>);
   read("--cluster-state", P::kWithStateFieldNumber, read_switch<&P::set_with_state>);
   read("--expect", P::kExpectFieldNumber, [](const std::string& text, P& into) {

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "messages/run_limit.hpp"
 #include "runtime/base/calendar.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/units.hpp"
@@ -220,6 +221,8 @@ std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
         p.upload_kib() == 0
             ? ""
             : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " a second");
+  if (keeps_some(p.action()))
+    f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
   if (p.action() == P::BACKUP) {
     f.add("test", !p.tests()           ? "off"
                   : p.expect().empty() ? "one VM each time"
@@ -300,6 +303,7 @@ json policy_json(const P& p) {
           {"keep", keep_text(p.keep())},
           {"to", p.url()},
           {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
+          {"time_limit_seconds", keeps_some(p.action()) ? run_limit::seconds_of(p) : 0U},
           {"tests", p.tests()},
           {"expect", p.expect()},
           {"paused", p.paused()},

@@ -1,9 +1,22 @@
 // See cover_table.hpp.
 #include "runtime/state/cover_table.hpp"
 
+#include <algorithm>
+#include <limits>
+
 #include "runtime/state/tasks.hpp"
 
 namespace blixard::state {
+namespace {
+
+/// By its last good run a VM whose target hangs would be the first of its node each night.
+cover_table::place turn_of_cover(const pb::Cover& row) {
+  constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
+  if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};
+  return {behind_all + std::min(row.failed_ms(), behind_all), row.key()};
+}
+
+}  // namespace
 
 std::string cover_key(std::string_view policy, std::uint64_t vm) {
   return std::string{policy} + '/' + task_key(vm);
@@ -50,7 +63,7 @@ void cover_table::count(const pb::Cover& row, bool is_there) {
       set.erase(item);
   };
   const bool wants_run = row.owed() || row.asked() != 0;
-  if (wants_run || row.test_owed()) enter(line_, place{row.good_ms(), row.key()});
+  if (wants_run || row.test_owed()) enter(line_, turn_of_cover(row));
   if (row.vm_id() == 0) return;
 
   const auto changed = [is_there](std::uint64_t n, bool counts) {

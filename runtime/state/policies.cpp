@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "messages/run_limit.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/command_events.hpp"
 #include "runtime/state/needs.hpp"
@@ -30,9 +31,11 @@ constexpr std::uint32_t each_weekday = 0x7f;
 
 /// What `policy set` changes; `policy create` also gives name, tenant and action.
 constexpr std::array settable{
-    P::kLabelsFieldNumber,    P::kVmsFieldNumber,   P::kMinuteFieldNumber, P::kWeekdaysFieldNumber,
-    P::kZoneFieldNumber,      P::kKeepFieldNumber,  P::kUrlFieldNumber,    P::kUploadKibFieldNumber,
-    P::kWithStateFieldNumber, P::kTestsFieldNumber, P::kExpectFieldNumber, P::kPausedFieldNumber};
+    P::kLabelsFieldNumber,      P::kVmsFieldNumber,       P::kMinuteFieldNumber,
+    P::kWeekdaysFieldNumber,    P::kZoneFieldNumber,      P::kKeepFieldNumber,
+    P::kUrlFieldNumber,         P::kUploadKibFieldNumber, P::kWithStateFieldNumber,
+    P::kTestsFieldNumber,       P::kExpectFieldNumber,    P::kPausedFieldNumber,
+    P::kLimitSecondsFieldNumber};
 
 policy_table& policy_rows(const at_work& w) { return std::get<policy_table>(w.tables.all); }
 target_table& target_rows(const at_work& w) { return std::get<target_table>(w.tables.all); }
@@ -130,6 +133,9 @@ std::string wrong_with_action(const P& policy) {
   if (is_switch(policy) && kept != 0) return "--keep is only for backups and snapshots";
   if (!is_switch(policy) && (kept == 0 || kept > most))
     return "--keep must keep 1 to " + std::to_string(most) + " in all";
+  if (policy.limit_seconds() > (is_switch(policy) ? 0 : run_limit::most_seconds))
+    return "--time-limit is only for backups and snapshots, and at most " +
+           run_limit::text_of(run_limit::most_seconds);
   if (backs_up && policy.url().empty()) return "backups need a target: --to";
   if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
                     !policy.expect().empty() || policy.with_state()))
@@ -188,14 +194,30 @@ void take_fields(P& policy, P given, const Fields& fields) {
 
 // ---------------------------------------------------------------- commands
 
+/// The people of a tenant cannot take what the others need. False: the answer says why not.
+bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& answer) {
+  const auto& all = policy_rows(w).items();
+  const auto no = [&](const std::string& who, std::size_t count, const char* limit) {
+    refuse(answer, errc::quota_exceeded, who + " has " + std::to_string(count) + limit,
+           "see `policy list`; one policy can take many VMs, by a label");
+    return false;
+  };
+  if (all.size() >= policies_max) return no("the cluster", all.size(), " policies, its limit");
+  if (w.tables.of_asker.in(everywhere) >= pb::ROLE_ADMIN) return true;
+  std::size_t own = 0;
+  all.for_each([&](const policy_table::item& i) { own += i.message->tenant() == tenant ? 1 : 0; });
+  constexpr const char* by_admins = " policies; only an admin of all tenants can add more";
+  if (own >= policies_of_a_tenant_max) return no("tenant " + quote(tenant), own, by_admins);
+  return all.size() + policies_for_admins < policies_max ||
+         no("the cluster", all.size(), by_admins);
+}
+
 void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& answer) {
   const auto& wanted = request.policy();
   if (policy_rows(w).find(wanted.name()) != nullptr)
     return refuse(answer, errc::already_exists, "there is a policy " + quote(wanted.name()),
                   "choose another name, or see `help policy set`");
-  if (policy_rows(w).items().size() >= policies_max)
-    return refuse(answer, errc::quota_exceeded,
-                  "the cluster has " + std::to_string(policies_max) + " policies, its limit");
+  if (!has_room_for_policy(w, tenant_or_default(wanted.tenant()), answer)) return;
   P policy;
   take_fields(policy, wanted, settable);
   policy.set_name(wanted.name());

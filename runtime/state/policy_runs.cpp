@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "messages/retention.hpp"
+#include "messages/run_limit.hpp"
 #include "messages/vm_copies.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/planted_policies.hpp"
@@ -44,7 +45,9 @@ std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
   if (all.is_there(node_id{vm.node()})) return vm.node();
   if (vm.disks().empty()) return 0;
   for (const auto& copy : vm.disks(0).copies())
-    if (is_good(copy) && all.is_there(node_id{copy.node()})) return copy.node();
+    if ((is_good(copy) || planted(policy_bug::backup_of_old_copy)) &&
+        all.is_there(node_id{copy.node()}))
+      return copy.node();
   return 0;
 }
 
@@ -187,6 +190,7 @@ class run_ending : at_work {
     fresh.set_created_index(image.created_index());
     fresh.set_date(run_.date());
     fresh.set_taken_ms(image.created_ms());
+    fresh.set_asked(!run_.is_owed());
     const auto drop_gone = [&] {
       const auto is_gone = [&](const pb::Cover::Kept& one) {
         const auto* now = images.find(one.name());
@@ -199,7 +203,7 @@ class run_ending : at_work {
     dates.reserve(static_cast<std::size_t>(all.size()));
     // By the order of the log, which no clock can disturb.
     for (const auto& one : all)
-      dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index())});
+      dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index()), one.asked()});
     for (const std::size_t place : to_forget(dates, run_.keep(), run_.date())) {
       const auto& name = all[static_cast<int>(place)].name();
       if (is_image_needed(*this, *images.find(name))) continue;  // it goes with a later run
@@ -214,7 +218,9 @@ class run_ending : at_work {
     std::uint64_t pause_ms = 0;
     if (run_.is_owed() && run_.id() > row_.due_index() && row_.owed()) {
       const auto failed = row_.attempts();
+      // One that has used up its time would do so again, while the node's other VMs wait.
       const bool goes_on = failed < pauses_ms.size() && !was_cancelled_ &&
+                           cause.code() != reason::RUN_OVERDUE &&
                            !(was_lost && planted(policy_bug::lost_run_is_done));
       // Nothing is wrong with the VM or the target where its node was lost.
       if (goes_on) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(pauses_ms[failed]);
@@ -313,6 +319,7 @@ void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer
   *run.mutable_keep() = policy.keep();
   run.set_upload_kib(policy.upload_kib());
   run.set_expect(policy.expect());
+  run.set_limit_seconds(run_limit::seconds_of(policy));
   if (next.kind == pb::Run::SNAPSHOT) run.set_snapshot(name_for_snapshot(w, run));
   if (next.kind == pb::Run::BACKUP) {
     const auto since_ms = row->pruned_ms() != 0 ? row->pruned_ms() : row->since_ms();
@@ -329,7 +336,9 @@ void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer) {
   if (run == nullptr || (run->id() != news.id() && !planted(policy_bug::old_attempt_counts)))
     return refuse(answer, errc::conflict, "run " + std::to_string(news.id()) + " is over");
   reason failure;
-  if (news.error() != 0) {
+  if (news.error() != 0 && news.overdue()) {
+    failure = make_reason(reason::RUN_OVERDUE, {run->limit_seconds()});
+  } else if (news.error() != 0) {
     failure.set_code(reason::SAID);
     failure.set_said(news.said().empty() ? "error " + std::to_string(news.error())
                                          : bounded(news.said(), run_text_max_bytes));

@@ -141,6 +141,45 @@ class Stores(BackedUp):
         self.assertEqual(fourth["path"], first + "-3")
         self.assertIn("is damaged", fourth["warning"])
 
+    def test_an_unchanged_disk_is_not_read_again_unless_its_store_has_lost_track_of_it(self):
+        data = self.random.randbytes(1 << 20)
+        cluster = self.stopped(more=data)
+        cluster.ok(*self.policy("--keep", "1"))
+        store = self.target / self.back_up(cluster)["path"]
+
+        def newest():
+            (snapshot,) = json.loads(restic.by_hand(store, "snapshots", "--json", "--tag", "good"))
+            return "parent" in snapshot, restic.by_hand(store, "dump", snapshot["id"], "disk.qcow2")
+
+        _, first = newest()
+        self.assertIn(data[-4096:], first)
+        for _ in range(2):  # the backup that has read the disk is gone by the second time
+            self.back_up(cluster)
+            self.assertEqual(newest(), (True, first))
+        self.largest_pack(store).unlink()
+        restic.by_hand(store, "rebuild-index")
+        store = self.target / self.back_up(cluster)["path"]
+        self.assertEqual(newest(), (False, first))
+
+    def test_a_run_that_hangs_ends_at_its_time_limit_and_one_whose_vm_is_deleted_does_not(self):
+        cluster = self.stopped()
+        cluster.ok(*self.policy("--time-limit", "1s"))
+        self.restic.hold("snapshots")
+        self.assertIn("it was ended at its time limit of 1s", self.refusal(cluster))
+        self.restic.let_go()
+        cluster.ok("policy", "set", "nightly", "--time-limit", "1h")
+        self.assertEqual(cluster.ok("policy", "show", "nightly")["time_limit_seconds"], 3600)
+
+        self.restic.hold("backup")
+        running = self.beside.submit(cluster.ctl, "backup", "run", "web")
+        self.restic.held()
+        cluster.ok("vm", "delete", "web", "--now")
+        cluster.ok("wait", "vm", "web", "--for", "deleted")
+        self.restic.let_go()
+        running.result()
+        eventually("it is told", lambda: cluster.ok("event", "list", "--kind", "backup.done")["events"])
+        self.assertEqual([good for _, good in self.listed(cluster)], [True])
+
     def test_restic_and_its_node_may_be_killed_at_each_step(self):
         cluster = self.stopped()
         cluster.ok(*self.policy("--keep", "1d"))
@@ -209,9 +248,9 @@ class Stores(BackedUp):
         node.suspend()
         try:
             eventually("another node has got as far", lambda: self.restic.held() != pid)
+            eventually("the first restic has died with the lease", lambda: not is_alive(pid))
         finally:
             node.resume()
-        eventually("the first restic is killed", lambda: not is_alive(pid))
         self.restic.let_go()
         good_ms = eventually("it is good", lambda: cluster.ok("vm", "show", "web")["policies"][0]["good_ms"])
         self.assertEqual(self.listed(other), [(good_ms, True)])

@@ -8,11 +8,14 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
+#include <set>
 #include <string>
 #include <thread>
 
+#include "runtime/backups/packing.hpp"
 #include "runtime/backups/service.hpp"
 #include "runtime/backups/store.hpp"
+#include "runtime/base/hex.hpp"
 #include "runtime/base/process.hpp"
 #include "runtime/base/system.hpp"
 #include "tests/unit/base/temporary_folder.hpp"
@@ -42,6 +45,7 @@ class runs : public testing::Test {
     work.run.set_policy("nightly");
     work.run.set_date(20261226);
     work.run.set_attempt(1);
+    work.run.set_is_owed(true);
     work.run.set_url("/b");
     work.run.mutable_keep()->set_days(2);
     work.target.set_url("/b");
@@ -123,6 +127,13 @@ TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked)
   EXPECT_FALSE(std::filesystem::exists(here.folder));
 }
 
+TEST_F(runs, that_were_asked_for_push_out_no_backup_that_was_due) {
+  has_old_backups();
+  work.run.set_is_owed(false);
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(",asked .\n"), testing::EndsWith(" forget b1\n")));
+}
+
 TEST_F(runs, forget_nothing_unless_the_new_backup_is_good) {
   has_old_backups();
   for (const auto* failing : {R"(" backup"*) fail "a file could not be read" 3 ;;)",
@@ -153,6 +164,13 @@ TEST_F(runs, take_a_living_lock_away_only_in_a_later_attempt_which_then_does_not
   EXPECT_EQ(end.said(), "");
   EXPECT_FALSE(end.pruned());
   EXPECT_THAT(calls(), Not(HasSubstr("prune")));
+}
+
+TEST_F(runs, free_what_they_have_left_on_a_full_target_and_forget_nothing) {
+  has_old_backups();
+  restic(R"(" backup"*) fail "no space left on device" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("the target /b is full"));
+  EXPECT_THAT(calls(), testing::EndsWith(" .\n prune --max-repack-size=0\n"));
 }
 
 TEST_F(runs, make_no_store_where_the_catalog_is_missing) {
@@ -197,6 +215,29 @@ TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
             trouble::stalled);
   restic("*) echo 'retrying after 1s: read-only file system' >&2; hang ;;");
   EXPECT_EQ(run().said(), "the target /b is read-only");
+}
+
+TEST_F(runs, keep_their_restic_as_long_as_the_lease_is_renewed) {
+  restic("*) sleep 3; echo done ;;");
+  const restic_options options{.lease_left = [] { return std::chrono::milliseconds{2900}; }};
+  EXPECT_EQ(run_restic(target(), "s", {{"prune"}}, options).value_or(""), "done\n");
+}
+
+TEST_F(runs, lose_their_restic_with_the_lease_also_while_the_node_stands_still) {
+  restic("*) hang ;;");
+  bool is_told = false;  // that the lease ends
+  bool has_died = false;
+  restic_options options;
+  options.lease_left = [&] {
+    is_told = hangs();
+    return std::chrono::milliseconds{is_told ? 100 : 600'000};
+  };
+  options.goes_on = [&] {  // the node stands still in here
+    if (is_told) has_died = eventually([this] { return !hangs(); });
+    return !is_told;
+  };
+  EXPECT_FALSE(run_restic(target(), "s", {{"prune"}}, options));
+  EXPECT_TRUE(has_died);
 }
 
 TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
@@ -267,6 +308,119 @@ TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
   EXPECT_FALSE(all.ask(errand, "alice", {}));
 }
 
+// ---------------------------------------------------------------- disks that have not changed
+
+constexpr std::size_t block = 65'536;
+
+TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
+  const test::temporary_folder folder;
+  const auto print = [&](const std::string& bytes, std::size_t size) {
+    EXPECT_TRUE(write_file(folder / "raw", bytes, false));
+    std::filesystem::resize_file(folder / "raw", size);
+    return fingerprint_of(folder / "raw", {}).value();
+  };
+  const std::string zeroes(block, '\0');
+  const auto size = 4 * block + 512;
+  EXPECT_EQ(print("a", size), print("a" + zeroes + zeroes, size));
+  const std::set all{print("", size),           print("a", size),
+                     print("b", size),          print("a", size + 512),
+                     print(zeroes + "a", size), print(std::string(size - 1, '\0') + "a", size)};
+  EXPECT_EQ(all.size(), 6U);
+  EXPECT_EQ(fingerprint_of(folder / "raw", [] { return false; }).error().code, errc::cancelled);
+}
+
+/// Runs of a VM whose last good backup, a2, has the disk "same". Each `restic backup` notes what
+/// the disk's file begins with.
+class vm_runs : public runs {
+ protected:
+  void SetUp() override {
+    if (find_program("qemu-img").empty()) GTEST_SKIP() << "qemu-img is not installed";
+    work.run.set_vm_id(7);
+    here.path_of = [this](const pb::ImageFile&) { return folder / "snapshot"; };
+    here.has_room_for = [](const std::string&) { return checked{}; };
+    here.do_job = [this](const auto&...) {
+      EXPECT_TRUE(write_file(folder / "snapshot", disk, false));
+      pb::Image image;
+      image.mutable_source()->set_vm_id(7);
+      image.add_files();
+      return image;
+    };
+    ASSERT_TRUE(write_file(folder / "snapshot", disk, false));
+    has_disk = "disk=:" + hex_of(fingerprint_of(folder / "snapshot", {}).value()) + ":4096:2";
+    lists(R"("good","taken=3")");
+  }
+  void lists(const std::string& tags) const {
+    ASSERT_TRUE(write_file(folder / "listed",
+                           R"([{"id":"a2","tags":[")" + has_disk + "\"," + tags + "]}]", false));
+  }
+  /// `with_parent`: what `restic backup` does then. `more`: other cases.
+  void restic_that(const std::string& with_parent, const std::string& more = "") const {
+    const std::string note =
+        R"(echo $store $(head -c3 work/files/disk.qcow2 | tr '\0' 0) >>stored;)";
+    restic(R"(*"-2 snapshots"*) fail "config: no such file or directory" ;; "catalog "*) ;;
+              *" --parent a2 "*) )" +
+           note + with_parent + R"( ;;
+              *" --force "*) )" +
+           note + summary("ee", 0) + ";;" + more);
+    std::filesystem::remove(folder / "stored");
+  }
+  static std::string summary(const std::string& id, int unread) {
+    return R"(echo '{"message_type":"summary","snapshot_id":")" + id + R"(","files_unmodified":)" +
+           std::to_string(unread) + "}'";
+  }
+  [[nodiscard]] std::string stored() const { return read_file(folder / "stored").value_or(""); }
+
+  std::string disk = "same";
+  std::string has_disk;  // its tag
+};
+
+TEST_F(vm_runs, neither_pack_nor_store_a_disk_that_the_last_good_backup_has) {
+  restic_that(summary("ee", 1));
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n"));
+  EXPECT_THAT(calls(), HasSubstr(has_disk + " .\n")) << "for the next run";
+}
+
+TEST_F(vm_runs, read_a_disk_that_differs_or_whose_backup_is_unchecked_or_from_the_future) {
+  for (const std::string tags : {R"("taken=3")", R"("good","taken=99999999999999")", ""}) {
+    lists(tags.empty() ? R"("good","taken=3")" : tags);
+    if (tags.empty()) disk = "samf";
+    restic_that(summary("ee", 1));
+    EXPECT_EQ(run().said(), "");
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* QFI\n")) << tags;
+    EXPECT_THAT(calls(), Not(HasSubstr("--parent"))) << tags;
+  }
+}
+
+TEST_F(vm_runs, need_room_for_a_second_copy_only_of_a_disk_that_has_changed) {
+  here.has_room_for = [](const std::string&) -> checked {
+    return tl::unexpected(make_error(errc::disk_full, "no space"));
+  };
+  restic_that(summary("ee", 1));
+  EXPECT_EQ(run().said(), "");
+  disk = "other";
+  EXPECT_EQ(run().said(), "no space");
+  EXPECT_FALSE(std::filesystem::exists(here.folder));
+}
+
+TEST_F(vm_runs, store_all_again_if_restic_may_have_read_a_stand_in) {
+  const auto its_store = path_of_vm(0, "", "", 7).substr(1);
+  for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
+    lists(R"("good","taken=3")");
+    restic_that(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
+    EXPECT_EQ(run().said(), "");
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]* QFI\n"));
+    EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n" + its_store + " forget dd\n"));
+  }
+}
+
+TEST_F(vm_runs, give_a_new_store_the_disk_itself) {
+  restic_that(summary("dd", 1),
+              R"(*"-2 check"*) ;; *" check"*) fail "repository contains errors" ;;)");
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]*-2 QFI\n"));
+}
+
 /// A service whose restic hangs in the middle of a run.
 class served : public runs {
  protected:
@@ -283,9 +437,10 @@ class served : public runs {
     s.propose = [this](const pb::Command& c) {
       if (!c.has_run_end()) return;
       code = static_cast<errc>(c.run_end().error());
+      is_overdue = c.run_end().overdue();
       ++ends;
     };
-    s.has_lease = [this] { return has_lease.load(); };
+    s.here.lease_left = [this] { return std::chrono::minutes{has_lease ? 10 : 0}; };
     s.log = [](const char*, const std::string&) {};
     s.say_again = std::chrono::milliseconds{5};
     return s;
@@ -293,6 +448,7 @@ class served : public runs {
 
   std::atomic<bool> has_lease{true};
   std::atomic<errc> code{errc::ok};
+  std::atomic<bool> is_overdue{false};
   std::atomic<int> ends{0};
   service node{settings()};
 };
@@ -308,7 +464,17 @@ TEST_F(served, a_cancelled_run_ends_only_when_its_restic_is_dead) {
   EXPECT_FALSE(node.hear(5, true));
   ASSERT_TRUE(eventually([this] { return ends > 0; }));
   EXPECT_EQ(code, errc::cancelled);
+  EXPECT_FALSE(is_overdue);
   EXPECT_FALSE(hangs());
+}
+
+TEST_F(served, a_run_is_ended_at_its_time_limit) {
+  work.run.set_id(6);
+  work.run.set_limit_seconds(1);
+  ASSERT_TRUE(node.hear(6, false));
+  node.begin(work);
+  ASSERT_TRUE(eventually([this] { return ends > 0; }));
+  EXPECT_TRUE(is_overdue);
 }
 
 TEST_F(served, a_run_that_the_state_has_lost_is_killed_without_a_word) {

@@ -11,8 +11,6 @@
 #include <vector>
 
 #include "messages/proto.hpp"
-#include "messages/retention.hpp"
-#include "runtime/base/calendar.hpp"
 #include "runtime/consensus/policy_requests.hpp"
 #include "runtime/state/backup_view.hpp"
 #include "runtime/state/policy_view.hpp"
@@ -35,42 +33,6 @@ constexpr std::int64_t minute = 60'000;
 constexpr std::int64_t hour = 60 * minute;
 constexpr std::int64_t day = 24 * hour;
 constexpr std::int64_t new_year = 1'798'761'600'000;  // Friday, 2027-01-01 00:00 UTC
-
-// ---------------------------------------------------------------- keep rules
-
-std::vector<std::uint32_t> kept_of(const std::vector<dated>& all, const std::string& rules,
-                                   std::uint32_t today) {
-  const auto gone = to_forget(all, from_text<pb::KeepRules>(rules), today);
-  std::vector<std::uint32_t> out;
-  for (std::size_t i = 0; i < all.size(); ++i)
-    if (std::ranges::count(gone, i) == 0) out.push_back(all[i].date);
-  return out;
-}
-
-TEST(retention, a_year_of_nights_leaves_the_last_of_each_day_week_and_month) {
-  const auto rules = from_text<pb::KeepRules>("days: 3 weeks: 3 months: 3");
-  std::vector<dated> all;
-  for (int night = 0; night < 365; ++night) {
-    all.push_back({calendar::date_at("UTC", new_year + night * day), night});
-    auto gone = to_forget(all, rules, all.back().date);
-    for (auto at = gone.rbegin(); at != gone.rend(); ++at)
-      all.erase(all.begin() + static_cast<std::ptrdiff_t>(*at));
-  }
-  EXPECT_THAT(kept_of(all, "", 0),  // the 19th and the 26th are Sundays
-              ElementsAre(20271031, 20271130, 20271219, 20271226, 20271229, 20271230, 20271231));
-}
-
-TEST(retention, a_time_without_backups_uses_up_no_rule) {
-  const std::vector<dated> all{{20250101, 1}, {20250102, 2}, {20250102, 3}, {20270101, 4}};
-  EXPECT_THAT(to_forget(all, from_text<pb::KeepRules>("days: 3"), 20280101), ElementsAre(1));
-  EXPECT_THAT(kept_of(all, "last: 2", 20280101), ElementsAre(20250102, 20270101));
-  EXPECT_THAT(kept_of(all, "years: 5", 20280101), ElementsAre(20250102, 20270101));
-}
-
-TEST(retention, what_a_wrong_clock_has_dated_stays_and_pushes_nothing_out) {
-  const std::vector<dated> all{{20370101, 9}, {0, 1}, {20270101, 2}, {20270102, 3}};
-  EXPECT_THAT(kept_of(all, "last: 1", 20270102), ElementsAre(20370101, 0, 20270102));
-}
 
 TEST(backup_view, is_the_page_that_the_alerts_are_tested_with) {
   state::policy_table rules;
@@ -294,6 +256,22 @@ TEST_F(policies, a_run_ends_with_its_node_and_the_word_of_that_attempt_is_refuse
   come(2, 2);
   lead();
   EXPECT_THAT(work(), ElementsAre("db"));
+}
+
+TEST_F(policies, a_run_that_has_used_up_its_time_is_the_last_of_its_date_and_the_last_in_line) {
+  vm("a", 1);
+  vm("b", 1);
+  nightly();
+  at(day + 2 * hour);
+  EXPECT_EQ(run_on(1).limit_seconds(), 12 * 3600U);
+  end(run_on(1), "error: 3 overdue: true");
+  EXPECT_THAT(cover("a").trouble(), HasSubstr("it was ended at its time limit of 12h"));
+  at(day + 20 * hour);
+  EXPECT_THAT(work(), ElementsAre("b"));
+  does("policy_set { policy { name: 'nightly' limit_seconds: 60 } fields: 16 }");
+  at(2 * day + 2 * hour);
+  EXPECT_EQ(run_on(1).limit_seconds(), 60U);
+  EXPECT_THAT(work(), ElementsAre("b", "a"));
 }
 
 TEST_F(policies, missed_nights_are_made_up_for_once) {
@@ -580,12 +558,18 @@ TEST_F(policies, snapshots_roll_and_those_of_people_or_in_use_stay) {
     end(run_on(1));
     EXPECT_EQ(run_on(1).id(), 0U);
   }
+  for (const char hash : {'y', 'z'}) {  // by hand: the second one takes the place of the first
+    does("policy_run { name: 'daily' }");
+    lead();
+    add(run_on(1).snapshot(), hash);
+    end(run_on(1));
+  }
   does("policy_delete: 'daily'");
   names left;
   const auto images = asks("image_list {}");
   for (const auto& image : images.images().items()) left.push_back(image.name());
   EXPECT_THAT(left, ElementsAre("db@daily-20261231", "db@daily-20270102", "db@daily-20270105",
-                                "db@daily-20270106"));
+                                "db@daily-20270106", HasSubstr("db@daily-20270106-")));
 }
 
 TEST_F(policies, machines_work_by_day_and_of_missed_times_the_latest_holds) {
@@ -643,8 +627,9 @@ TEST_F(policies, what_makes_no_sense_or_is_too_much_is_refused) {
   for (const auto* wrong :
        {"keep { days: 1 }", "url: '/t'", "action: STOP keep { days: 1 }",
         "action: STOP minute: 1440", "action: STOP weekdays: 128", "action: STOP tenant: 'A'",
-        "action: STOP vms: '-'", "action: SNAPSHOT keep { days: 101 }",
-        "action: SNAPSHOT keep { days: 1 } url: '/t'", "action: STOP labels { key: '\\033' }"})
+        "action: STOP vms: '-'", "action: STOP limit_seconds: 1",
+        "action: SNAPSHOT keep { days: 101 }", "action: SNAPSHOT keep { days: 1 } url: '/t'",
+        "action: STOP labels { key: '\\033' }"})
     EXPECT_EQ(code_of(create("p", wrong)), errc::invalid_argument) << wrong;
   EXPECT_EQ(code_of(create(std::string(33, 'p'), "action: STOP")), errc::invalid_argument);
   for (std::size_t i = 0; i < state::policies_max; ++i)
@@ -655,6 +640,22 @@ TEST_F(policies, what_makes_no_sense_or_is_too_much_is_refused) {
   EXPECT_EQ(code_of(create("more", "action: STOP")), errc::quota_exceeded);
   EXPECT_EQ(code_of(does("policy_set { policy { name: 'p0' url: '/x' } fields: 10 secrets: 's' }")),
             errc::quota_exceeded);
+}
+
+TEST_F(policies, the_people_of_tenants_leave_room_for_each_other_and_for_backups) {
+  does("access_set { name: 'ann' tenant: '*' role: ROLE_OPERATOR }");
+  std::size_t made = 0;
+  const auto adds = [&](std::size_t tenant, const std::string& who) {
+    return does("policy_create { policy { name: 'p" + std::to_string(made++) + "' tenant: 't" +
+                std::to_string(tenant) + "' zone: 'UTC' action: STOP } } " + who)
+        .message();
+  };
+  const std::string ann = "who { name: 'ann' }";
+  for (std::size_t i = 0; i < state::policies_max - state::policies_for_admins; ++i)
+    ASSERT_EQ(adds(i / state::policies_of_a_tenant_max, ann), "");
+  EXPECT_THAT(adds(0, ann), HasSubstr("tenant 't0' has 10 policies; only an admin of all"));
+  EXPECT_THAT(adds(99, ann), HasSubstr("the cluster has 80 policies; only an admin of all"));
+  EXPECT_EQ(adds(0, ""), "");
 }
 
 TEST_F(policies, a_tenants_policy_takes_its_own_vms_and_others_do_not_see_it) {

@@ -52,6 +52,7 @@ TEST(policy, values_are_read_as_people_write_them) {
            {"--on daily", R"({ name: "n" } fields: 7)"},
            {"--keep '1Y, 14d,2'", "keep { last: 2 days: 14 years: 1 }"},
            {"--limit-upload 10M", "upload_kib: 10240"},
+           {"--time-limit 1.5h", "limit_seconds: 5400 } fields: 16"},
            {"--resume", R"({ name: "n" } fields: 15)"},
            {"--all", R"({ name: "n" } fields: 4 fields: 5)"}})
     EXPECT_THAT(sent("policy set n " + flags), HasSubstr(part)) << flags;
@@ -69,6 +70,9 @@ TEST(policy, what_could_mean_something_else_is_refused) {
            {"set n --keep 7d,3d", R"("3d" repeats a rule)"},
            {"set n --zone Berlin", "not a time zone"},
            {"set n --limit-upload 10", "not from 1K"},
+           {"set n --time-limit 6", "not a time from 1s to 720h"},
+           {"set n --time-limit 0s", "not a time from"},
+           {"set n --time-limit 31d", "not a time from"},
            {"set n --all --vm a", "does not go with"},
            {"set n --pause --resume", "contradict"},
            {"set n", "no change is given"},
