@@ -61,7 +61,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     word_never_ends claim_gives_new_id id_given_again own_commands_unsigned
     event_for_repeat page_ends_in_entry)
   set(policy_bugs two_runs_of_a_vm old_attempt_counts run_outlives_its_node date_due_twice
-    lost_run_is_done cover_outlives_label)
+    lost_run_is_done cover_outlives_label backup_of_old_copy)
   set(memory_bugs memory_used_twice discard_keeps_memory)
   # Each must be found in 6,000 seeds (README.md has how many it took): the rarest takes some 2,000,
   # and each change of what nodes tell each other deals the faults anew. NAME:OPS: other than 200.

@@ -197,6 +197,8 @@ class driver final : private consensus::surroundings,
   // driver_policies.cpp
   struct run_work;
   void work_on_policies();
+  void own_roamer();
+  void look_after_roamer(const pb::Vm& vm);
 
   // driver_suspends.cpp
   void work_on_suspends();

@@ -1,9 +1,13 @@
 // Seeds with policies: two of them back up the VMs with disks and the state of the cluster, and a
 // day has two seconds (driver::moment). A node does its run in steps while it has its lease, as
 // runtime/backups/service.cpp does. The owner gives VMs the label and takes it away.
+//
+// One more VM has two copies of its disk, and is moved from node to node. Only the cluster's word
+// about its copies is simulated here; their bytes are in tests/sim/disks.
 #include <string>
 
 #include "messages/proto.hpp"
+#include "messages/vm_copies.hpp"
 #include "runtime/state/policies.hpp"
 #include "runtime/state/policy_view.hpp"
 #include "tests/sim/driver.hpp"
@@ -47,7 +51,80 @@ pb::Command wish_of_owner(const state::machine& m, dice& chance) {
   return c;
 }
 
+pb::Command new_roamer(dice& chance) {
+  pb::Command c;
+  auto& create = *c.mutable_vm_create();
+  create.mutable_spec()->set_name(roamer_name);
+  create.mutable_spec()->set_disk_bytes(1ULL << 20);
+  create.mutable_spec()->set_copies(2);
+  create.mutable_spec()->add_labels()->set_key(backed_up_label);
+  const auto drawn = std::to_string(100'000'000 + chance.below(900'000'000));
+  create.set_uuid("machine" + drawn);
+  create.set_disk_id("disk-of" + drawn);
+  return c;
+}
+
+/// What the guard of a running VM says next about its copies: one falls behind, and catches up.
+pb::Command news_of_copies(const pb::Vm& vm, dice& chance) {
+  pb::Command c;
+  auto& change = *c.mutable_copies_change();
+  change.set_vm(vm.id());
+  change.set_node(vm.node());
+  change.set_generation(vm.copies_generation());
+  change.add_stamped(vm.node());
+  if (is_leaving(vm) || !vm.disks_open()) {
+    change.set_what(is_leaving(vm) ? pb::CopiesChange::CLOSE : pb::CopiesChange::OPEN);
+    return c;
+  }
+  for (const auto& copy : vm.disks(0).copies()) {
+    if (copy.node() == vm.node() || !chance.one_in(is_good(copy) ? 12 : 3)) continue;
+    change.set_what(is_good(copy) ? pb::CopiesChange::OUT : pb::CopiesChange::IN_SYNC);
+    change.set_copy(copy.node());
+    change.add_stamped(copy.node());
+    return c;
+  }
+  return {};
+}
+
 }  // namespace
+
+/// One whose disk is out of reach is deleted after a while.
+void driver::own_roamer() {
+  auto& chance = world_.chance();
+  const auto vm = machine().vm("default", roamer_name);
+  if (!vm) return tell(new_roamer(chance));
+  pb::Command c;
+  if (vm->node() != 0 && vm->move_to() == 0 && chance.one_in(6)) {
+    c.mutable_vm_move()->set_name(roamer_name);
+    c.mutable_vm_move()->set_to(any_ready_node());
+    c.mutable_vm_move()->set_cold(true);
+    tell(c);
+  } else if (vm->node() == 0 && chance.one_in(40)) {
+    c.mutable_vm_action()->set_name(roamer_name);
+    c.mutable_vm_action()->set_action(pb::VM_DELETE);
+    c.mutable_vm_action()->set_now(true);
+    tell(c);
+  }
+}
+
+void driver::look_after_roamer(const pb::Vm& vm) {
+  const bool is_deleted = vm.desired() == pb::DESIRED_DELETED;
+  const bool ends = is_deleted || is_leaving(vm);
+  if (ends) where_.end_vm(vm.id());
+  if (ends ? where_.runs(vm.id()) : !where_.running.contains(vm.id())) return;
+  if (!is_deleted && (ends ? vm.disks_open() : vm.phase() == pb::PHASE_RUNNING)) {
+    if (const auto c = news_of_copies(vm, world_.chance()); c.op_case() != 0) tell(c);
+    return;
+  }
+  pb::Command c;
+  c.mutable_vm_report()->set_node(where_.id.value());
+  auto& one = *c.mutable_vm_report()->add_vms();
+  one.set_vm(vm.id());
+  one.set_generation(vm.generation());
+  one.set_phase(ends ? pb::PHASE_STOPPED : pb::PHASE_RUNNING);
+  one.set_gone(is_deleted);
+  tell(c);
+}
 
 struct driver::run_work {
   pb::Run run;
@@ -63,6 +140,9 @@ void driver::work_on_policies() {
   auto& chance = world_.chance();
   if (is_leader() && chance.one_in(3))
     if (const auto c = wish_of_owner(machine(), chance); c.op_case() != 0) tell(c);
+  if (is_leader()) own_roamer();
+  const auto roamer = machine().vm("default", roamer_name);
+  if (roamer && roamer->node() == where_.id.value()) look_after_roamer(*roamer);
   const auto* given = machine().policies().run_on(where_.id);
   if (given == nullptr || given->incarnation() != state_->registration().incarnation()) return;
   if (!run_) run_ = std::make_shared<run_work>();
@@ -76,7 +156,10 @@ void driver::work_on_policies() {
     end.set_node(given->node());
     end.set_error(chance.chance(common_.policies) ? static_cast<std::uint32_t>(errc::internal) : 0);
   }
-  if (work.steps != 0 && now_ns() >= where_.lease_end) {
+  // A VM that runs on another node gives no snapshot here.
+  const auto vm = machine().vm(vm_id{given->vm_id()});
+  const bool is_left = vm && vm->node() != 0 && vm->node() != given->node();
+  if (work.steps != 0 && (is_left || now_ns() >= where_.lease_end)) {
     work.steps = 0;
     work.end.mutable_run_end()->set_error(static_cast<std::uint32_t>(errc::unavailable));
   }

@@ -11,6 +11,7 @@
 #include "runtime/state/vm_files.hpp"
 #include "tests/sim/driver.hpp"
 #include "tests/sim/failure.hpp"
+#include "tests/sim/policy_model.hpp"
 
 namespace blixard::sim {
 namespace {
@@ -60,6 +61,7 @@ bool driver::open_disk(std::uint64_t id) {
   const auto vm = machine().vm(vm_id{id});
   if (vm->disks().empty()) return common_.tasks == 0 || !is_leaving(*vm);
   if (vm->desired() != pb::DESIRED_RUNNING) return false;
+  if (vm->spec().name() == roamer_name) return !is_leaving(*vm);
   const auto& disk = vm->disks(0);
   if (!disk.format().empty() && !where_.files.contains(disk.id())) {
     world_.misses_disk(where_, id, disk.id());
@@ -87,6 +89,7 @@ void driver::look_after_vms() {
       if (common_.tasks != 0) report_without_disk(*vm, where_, all);
       continue;
     }
+    if (vm->spec().name() == roamer_name) continue;
     const auto& disk = vm->disks(0);
     const bool runs = where_.running.contains(vm->id()) || where_.frozen.contains(vm->id());
     // The guest's writes count from when the cluster knows that there are any.

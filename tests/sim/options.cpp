@@ -182,7 +182,7 @@ constexpr std::array<std::string_view, rights_bug_count> rights_bugs{
 
 constexpr std::array<std::string_view, policy_bug_count> policy_bugs{
     "none",           "two_runs_of_a_vm", "old_attempt_counts",   "run_outlives_its_node",
-    "date_due_twice", "lost_run_is_done", "cover_outlives_label",
+    "date_due_twice", "lost_run_is_done", "cover_outlives_label", "backup_of_old_copy",
 };
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/proto.hpp"
+#include "messages/vm_copies.hpp"
 #include "runtime/state/policy_view.hpp"
 #include "tests/sim/failure.hpp"
 
@@ -22,6 +23,18 @@ bool is_backed_up(const state::machine& m, std::uint64_t id) {
 std::string run_text(const pb::Run& run) {
   return "run " + std::to_string(run.id()) + " of VM " + std::to_string(run.vm_id()) + " on node " +
          std::to_string(run.node());
+}
+
+/// Elsewhere than on its node a VM that runs has moved on.
+void check_place(const pb::Run& run, const state::machine& m) {
+  const auto vm = m.vm(vm_id{run.vm_id()});
+  if (!vm || vm->node() == run.node()) return;
+  const auto home = m.node(node_id{vm->node()});
+  if (home && home->state() == pb::NODE_READY)
+    throw failure("a run has the disk",
+                  run_text(run) + " begins, and its VM is on node " + std::to_string(vm->node()));
+  if (!is_good_on(*vm, node_id{run.node()}))
+    throw failure("a run has the disk", run_text(run) + " begins without a good copy there");
 }
 
 bool is_state_owed(const state::machine& m, const std::string& policy) {
@@ -62,6 +75,7 @@ void policy_model::take_begin(const pb::Run& run, const state::machine& after) {
       throw failure("one run of a VM", run_text(run) + " begins beside " + run_text(other));
   if (!is_backed_up(after, run.vm_id()))
     throw failure("backups go on", run_text(run) + " is of a VM that the policy does not take");
+  check_place(run, after);
   const auto good = good_.find({run.policy(), run.vm_id()});
   if (run.is_owed() && good != good_.end() && good->second > nights_[run.policy()].index)
     throw failure("one backup a night",

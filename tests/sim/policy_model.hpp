@@ -5,6 +5,7 @@
 //   one run of a VM       in the log, and at the nodes: no step of a run behind one of a later run
 //   runs as the log says  a run ends by its own word or with its node; another word is refused
 //   backups go on         a run whose node was lost is still owed; only VMs with the label have one
+//   a run has the disk    it begins where the VM is; only if that node is away, on a good copy
 #pragma once
 
 #include <cstdint>
@@ -20,6 +21,8 @@ namespace blixard::sim {
 
 /// The label of the VMs that the policies take.
 inline constexpr const char* backed_up_label = "kept";
+/// The one of them that has two copies of its disk, and moves.
+inline constexpr const char* roamer_name = "roam";
 
 class policy_model {
  public:
