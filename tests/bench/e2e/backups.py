@@ -5,7 +5,8 @@
 
 One node, and a folder as the target. The VM has a disk of 2 GiB with so much data, half of which can be compressed.
 After the first backup come those that are measured: processor time of the node, its restic and qemu-img, and the VM's
-QEMU; the most memory that one restic had. In further ones the guest writes (guest_disk.cpp), and times its writes.
+QEMU; the most memory that one restic had. Before one more the guest writes one block, so that all of the disk is packed
+and read. In further ones it writes all the while (guest_disk.cpp), and times its writes.
 
 Exit codes: 0 it ran (met targets or not), 1 something failed.
 """
@@ -34,10 +35,12 @@ PROCESSOR_SECONDS, LONGEST_WRITE_MS, MEMORY_MB = 3.0, 50.0, 200.0
 WRITTEN_MIB = 64  # the guest's part of its disk
 
 
-def processor_seconds(pid: int) -> float:
-    """With the children that it has waited for."""
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+def processor_seconds(node: int, qemu: int) -> dict[str, float]:
+    def of(pid: int, first: int) -> float:
+        fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        return sum(map(int, fields[first:first + 2])) / os.sysconf("SC_CLK_TCK")
+
+    return {"node": of(node, 11), "restic and qemu-img": of(node, 13), "QEMU": of(qemu, 11)}
 
 
 def children_megabytes(pid: int) -> Iterator[float]:
@@ -80,7 +83,7 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
 
     def back_up(writes: bool) -> float:
         """The guest's longest write; or seconds of processor, if it does not write."""
-        before, longest = processor_seconds(node) + processor_seconds(qemu), 0.0
+        before, longest = processor_seconds(node, qemu), 0.0
         with concurrent.futures.ThreadPoolExecutor() as beside:
             backup = beside.submit(cluster.ok, "backup", "run", "web")
             while not backup.done():
@@ -90,10 +93,14 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
                 else:
                     time.sleep(0.02)
             backup.result()
-        return longest if writes else processor_seconds(node) + processor_seconds(qemu) - before
+        used = {who: round(now - before[who], 2) for who, now in processor_seconds(node, qemu).items()}
+        say(f"longest write: {longest:.0f} ms" if writes else f"seconds of processor: {used}")
+        return longest if writes else sum(used.values())
 
     report["first_s"] = back_up(writes=False)
     report["processor_s"] = [back_up(writes=False) for _ in range(options.rounds)]
+    guest.ask("synced", 1)
+    report["changed_s"] = back_up(writes=False)
     for _ in range(options.rounds):
         report["idle_longest_ms"].append(guest.ask("longest", options.writes) / 1000)
         report["longest_ms"].append(back_up(writes=True))
@@ -103,7 +110,8 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> Report:
 
 def print_report(report: Report) -> None:
     print(f"unchanged disk with {report['mebibytes']} MiB: {statistics.median(report['processor_s']):.1f} s"
-          f" of processor (wanted: <= {PROCESSOR_SECONDS:g}); the first backup: {report['first_s']:.1f} s")
+          f" of processor (wanted: <= {PROCESSOR_SECONDS:g}); a changed one: {report['changed_s']:.1f} s;"
+          f" the first backup: {report['first_s']:.1f} s")
     print(f"longest write of the guest: {statistics.median(report['longest_ms']):.0f} ms (wanted: <="
           f" {LONGEST_WRITE_MS:g}); without a backup: {statistics.median(report['idle_longest_ms']):.0f} ms")
     print(f"memory: {report['memory_mb']:.0f} MB (wanted: <= {MEMORY_MB:g})")

@@ -41,6 +41,7 @@ long long each(int disk, char* data, std::size_t count, bool writes, bool longes
   for (std::size_t i = 0; i < count; ++i) {
     const auto at = static_cast<off_t>(i * 7919 % (area / block) * block);
     const auto begin = clock::now();
+    std::memcpy(data, &begin, sizeof begin);  // a write changes the disk: backups can tell
     const auto n = writes ? ::pwrite(disk, data, block, at) : ::pread(disk, data, block, at);
     if (n != static_cast<ssize_t>(block) || (writes && ::fdatasync(disk) != 0)) return -1;
     took.push_back(since(begin));
