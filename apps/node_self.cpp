@@ -46,6 +46,11 @@ std::shared_ptr<const pb::Node> describe_node(const node_config& config,
     l.set_key(key);
     l.set_value(value);
   }
+  for (const auto& [name, address] : config.devices) {
+    auto& device = *n->add_devices();
+    device.set_name(name);
+    device.set_address(address);
+  }
   for (const auto b : offered_backends(config)) n->add_backends(static_cast<pb::Backend>(b));
   const auto& qemu = vm::detect_qemu();
   if (config.guest_kernel.empty()) n->set_guest_missing(vm::default_guest_dir());

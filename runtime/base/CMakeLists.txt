@@ -5,6 +5,7 @@ blixard_library(base
     capabilities.cpp
     config.cpp
     descriptors.cpp
+    device_address.cpp
     endpoint.cpp
     entropy.cpp
     fault.cpp

@@ -4,6 +4,7 @@
 #include <array>
 #include <vector>
 
+#include "runtime/base/device_address.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/suggest.hpp"
 #include "runtime/base/units.hpp"
@@ -127,6 +128,22 @@ applied add_label(node_config& c, const std::string& v) {
   return {};
 }
 
+applied add_host_device(node_config& c, const std::string& v) {
+  const auto equals = v.find('=');
+  const auto name = v.substr(0, equals);
+  if (equals == std::string::npos || !is_dns_label(name))
+    return refuse("\"" + v + "\" is not NAME=ADDRESS", "such as dongle=usb:0529:0001");
+  const auto address = parse_device_address(std::string_view{v}.substr(equals + 1));
+  if (!address) return tl::unexpected(address.error());
+  if (c.devices.contains(name)) return refuse("device " + name + " is given twice");
+  for (const auto& [other, text] : c.devices)
+    if (const auto has = parse_device_address(text); has && overlap(*has, *address))
+      return refuse("devices " + other + " and " + name + " are the same one",
+                    "name USB devices of one kind by their ports, such as usb:1-2");
+  c.devices.emplace(name, to_string(*address));
+  return {};
+}
+
 applied add_backend(node_config& c, const std::string& v) {
   std::string one;
   if (auto ok = store_choice(one, v, {"qemu", "process"}); !ok) return ok;
@@ -205,6 +222,8 @@ constexpr std::array settings{
             "copy the disks of a node elsewhere after it is down this long [10m]",
             [](cfg& c, str v) { return store(c.copies_after_ms, parse_duration_ms(v)); }},
     setting{"label", "K=V", table, "a label of this node, which VMs can require", add_label},
+    setting{"device", "NAME=ADDRESS", table,
+            "a device for VMs, such as dongle=usb:0529:0001 or gpu=pci:03:00.0", add_host_device},
     setting{"backend", "qemu|process", list,
             "backends that VMs may use on this node [all that work]", add_backend},
     setting{"guest-kernel", "FILE", single, "kernel for VMs that name none [that of blixard guest]",
@@ -371,6 +390,7 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
       bound{"memory", c.memory_bytes, 0, offered_max},
       bound{"disk", c.disk_bytes, 0, offered_max},
       bound{"labels", c.labels.size(), 0, labels_max},
+      bound{"devices", c.devices.size(), 0, labels_max},
       bound{"snapshot-entries", c.snapshot_entries, 1, std::uint64_t{1} << 40},
       bound{"segment-bytes", c.segment_bytes, 64 * limits::KiB, 2 * limits::GiB},
       bound{"max-frame-bytes", c.max_frame_bytes, frame_min_bytes, 512 * limits::MiB},

@@ -30,6 +30,7 @@ pb::VmSpec placed_part(const pb::VmSpec& spec) {
   if (!state::boots_default_guest(spec)) out.set_image("any");  // what it boots does not matter
   *out.mutable_placement() = spec.placement();
   *out.mutable_ports() = spec.ports();
+  *out.mutable_devices() = spec.devices();
   return out;
 }
 

@@ -34,6 +34,9 @@ tl::expected<void, error> check_fit(const memory_header& saved, const memory_hea
   });
 }
 
+/// QEMU names only those nodes itself. The file of a CD may be fetched anew, and is still the same.
+bool is_cd(const std::string& node) { return node.starts_with('#'); }
+
 }  // namespace
 
 std::vector<std::string> disk_files_in(const std::string& nodes) {
@@ -42,7 +45,8 @@ std::vector<std::string> disk_files_in(const std::string& nodes) {
     const auto text = node.dump();
     // The guest's firmware is in its memory: the host may have a newer one by then.
     if (json_text(text, "node-name") == "uefi-code") continue;
-    if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file")
+    if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file" &&
+        !is_cd(json_text(text, "node-name")))
       out.push_back(json_text(text, "file"));
   }
   return out;

@@ -6,6 +6,7 @@
 
 #include "messages/limits.hpp"
 #include "runtime/base/system.hpp"
+#include "runtime/images/cd.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/program.hpp"
 #include "runtime/vm/image.hpp"
@@ -41,7 +42,7 @@ tl::expected<image_facts, error> look(const std::string& path) {
   if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(path));
   if (!S_ISREG(info.st_mode))
     return tl::unexpected(make_error(errc::invalid_argument, path + " is not a regular file"));
-  auto format = vm::find_image_format(path);
+  auto format = cd_in(path) ? std::string{"raw"} : vm::find_image_format(path);
   if (!format) return tl::unexpected(format.error());
   const auto head = read_file(path, head_bytes);
   if (!head) return tl::unexpected(head.error());
@@ -75,7 +76,7 @@ tl::expected<image_facts, error> examine(const std::string& path, const std::str
 tl::expected<void, error> check_whole(const std::string& path, const image_facts& facts,
                                       const std::string& shown,
                                       const std::function<bool()>& go_on) {
-  if (facts.format != "qcow2") return {};
+  if (facts.format != "qcow2") return check_whole_cd(path, shown);
   const auto damaged = [&] {
     return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
                                      "copy or download it again, and compare its sha256"));

@@ -16,6 +16,7 @@
 #include "runtime/base/names.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/files.hpp"
+#include "runtime/images/cd.hpp"
 #include "runtime/images/program.hpp"
 #include "runtime/vm/at_rest.hpp"
 #include "runtime/vm/firmware.hpp"
@@ -308,6 +309,7 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   if (done)
     image.set_firmware(
         firmware_in(all.front().path, image.files(0).format(), [&] { return goes_on(j); }));
+  if (done && all.size() == 1) note_cd(all.front().path, image);
   if (done && !goes_on(j)) done = tl::unexpected(why_not(j));
   for (int i = 0; done && i < image.files_size(); ++i)
     done = files_.place(all[static_cast<std::size_t>(i)].path, image.files(i).hash());

@@ -395,6 +395,7 @@ void stock::make_some() {
 }
 
 checked stock::make(const vm::disk_base& disk) const {
+  if (disk.format == vm::medium_format) return {};
   const auto path = store_.temporary("making", disk.disk);
   const auto go_on = [this](std::uint64_t) {
     return !stopping_.load() && has_room(store_.directory(), 0).has_value();
@@ -453,7 +454,7 @@ std::string stock::how_far(const order& o) const {
     const auto percent = f == wanted_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
     return "fetches image " + name + ": " + std::to_string(percent) + " %";
   }
-  return "its disk is being made from its image";
+  return o.disks.front().format == vm::medium_format ? "" : "its disk is being made from its image";
 }
 
 bool stock::is_hopeless(const order& o) const {

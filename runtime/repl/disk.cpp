@@ -10,6 +10,7 @@
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_devices.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -20,7 +21,7 @@ constexpr std::array disk_arg{arg_spec{.name = "DISK", .kind = completes::name}}
 constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::name},
                                  arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "its size, such as 50G"};
-constexpr std::array size_flags{size, tenant};
+constexpr std::array set_disk_flags{size, device_flag::iops, device_flag::bandwidth, tenant};
 constexpr std::array create_disk_flags{
     size,
     flag_spec{.name = "--copies",
@@ -76,6 +77,18 @@ result disk_sized(const invocation& i, const request_context& c) {
     if (!copies) return tl::unexpected(copies.error());
     part.set_copies(static_cast<std::uint32_t>(*copies));
   }
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_set(const invocation& i, const request_context& c) {
+  if (!i.has("--iops") && !i.has("--bandwidth"))
+    return disk_sized<&pb::Command::mutable_disk_set>(i, c);
+  if (i.has("--size"))
+    return refuse("--size cannot be combined with --iops or --bandwidth", "give two commands");
+  pb::Command command;
+  auto& set = *command.mutable_disk_set();
+  const auto ok = name_disk(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
+  if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
 
@@ -212,9 +225,9 @@ const noun& disk_noun() {
                    command_spec{"disk", "detach", disk_arg, tenant_flags,
                                 "take a disk from its VM, even while it runs, and keep the disk",
                                 "disk detach data", action::request, disk_detach},
-                   command_spec{"disk", "set", disk_arg, size_flags, "make a disk larger",
-                                "disk set data --size 100G", action::request,
-                                disk_sized<&pb::Command::mutable_disk_set>},
+                   command_spec{"disk", "set", disk_arg, set_disk_flags,
+                                "make a disk larger, or limit its speed",
+                                "disk set data --size 100G", action::request, disk_set},
                    command_spec{"disk", "show", disk_arg, show_flags,
                                 "show a disk, and where it is", "disk show data", action::request,
                                 disk_show},
@@ -231,7 +244,10 @@ const noun& disk_noun() {
                  [](const command_result& r, const invocation& inv, std::size_t columns) {
                    const auto& disks = r.answer->disks();
                    const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify";
+                   const auto limited =
+                       disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
                    return disks_text(items_of(disks), inv, columns) +
+                          (limited.empty() ? "" : "limited to " + limited + "\n") +
                           (in_full && disks.items_size() == 1
                                ? verify_text(disks.items(0), inv.names())
                                : "");
@@ -240,6 +256,7 @@ const noun& disk_noun() {
                    const auto disks = items_of(r.answer->disks());
                    if (disks.rows.size() != 1) return disks_json(disks);
                    auto out = disk_row_json(disks.rows[0]);
+                   out["io"] = limits_json(r.answer->disks().items(0).disk().io());
                    add_verify_json(r.answer->disks().items(0), out);
                    return out;
                  }}}};

@@ -17,6 +17,7 @@
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/sums.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/vm_devices.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -135,14 +136,15 @@ std::string text_of(const pb::ImageItems& images, const node_names& names) {
     std::vector<std::string> cells{image.name(),
                                    format_size(file.disk_bytes()),
                                    format_size(file.bytes()),
-                                   file.format(),
+                                   format_of(image),
                                    dash_if(file.nodes().empty(), names.of(file.nodes())),
                                    hex_of(file.hash()).substr(0, digits_shown)};
     if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
     table.add(std::move(cells));
   }
   std::string out = table.str();
-  if (images.items_size() == 1) out += firmware_text(images.items(0));
+  if (images.items_size() == 1)
+    out += images.items(0).has_cd() ? cd_text(images.items(0)) : firmware_text(images.items(0));
   if (images.items_size() == 1 && images.items(0).has_source())
     out += text_of(images.items(0).source());
   if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
@@ -167,10 +169,12 @@ json file_json(const pb::ImageFile& file) {
 json image_json(const pb::Image& image) {
   json files = json::array();
   for (const auto& file : image.files()) files.push_back(file_json(file));
+  if (image.has_cd() && !files.empty()) files[0]["format"] = format_of(image);
   return {{"name", image.name()},
           {"created_ms", image.created_ms()},
           {"files", std::move(files)},
           {"firmware", firmware_word(image)},
+          {"cd", cd_json(image)},
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
           {"snapshot_of", image.source().vm()},
           {"frozen", image.source().frozen()},
@@ -207,7 +211,8 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
 
 const noun& image_noun() {
   static const noun all{
-      .commands = {{"image", "add", add_args, add_flags, "make an image from a qcow2 or raw file",
+      .commands = {{"image", "add", add_args, add_flags,
+                    "make an image from a qcow2, raw or ISO file",
                     "image add debian12 ./debian.qcow2", action::request, add, make_image_add},
                    {"image", "show", image_arg, stale_flag,
                     "show an image, where it is and who uses it", "image show debian12",

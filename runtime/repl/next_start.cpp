@@ -4,6 +4,7 @@
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/vm_cpu.hpp"
+#include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_network.hpp"
 
 namespace blixard::repl {
@@ -84,6 +85,7 @@ std::string next_start_text(const pb::Vm& vm) {
   add_size(vm, out);
   if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.say(cpu);
   add_next(vm, out);
+  if (const auto devices = next_devices_text(vm); !devices.empty()) out.say(devices);
   if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
     out.say("on another node: '" +
             command_about("vm restart", vm.spec().tenant(), vm.spec().name()) + "' moves it there");
@@ -105,6 +107,7 @@ json next_start_json(const pb::Vm& vm) {
     out["initrd"] = next.qemu().initrd();
     out["append"] = next.qemu().append();
   }
+  add_next_devices(vm, out);
   if (!next.has_process()) return out;
   const auto& argv = next.process().argv();
   out["command"] = json(std::vector(argv.begin(), argv.end()));

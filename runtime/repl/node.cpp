@@ -15,6 +15,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
 #include "runtime/repl/vm_cpu.hpp"
+#include "runtime/repl/vm_devices.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -160,6 +161,7 @@ std::string node_text(const pb::Node& n) {
   f.add("cpu models", cpus_text(qemu));
   f.add("firmware", firmware_text(n));
   f.add("network", n.network() + (n.network_reason().empty() ? "" : ": " + n.network_reason()));
+  f.add("devices", devices_text(n));
   f.add("labels", labels_text(n.labels()));
   f.add("version", n.version());
   return f.str() + kept_text(n);
@@ -220,6 +222,7 @@ json node_json(const pb::Node& node) {
           {"capacity", resources_json(node.capacity())},
           {"allocated", resources_json(node.allocated())},
           {"labels", labels_json(node.labels())},
+          {"devices", devices_json(node)},
           {"backends", std::move(backends)},
           {"accelerator", node.accelerator()},
           {"qemu", qemu_json(node)},

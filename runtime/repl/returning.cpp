@@ -66,6 +66,16 @@ std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
   if (spec.uuid() != is.spec().uuid()) lost.add("UUID");
   std::string out;
   if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
+  const auto gone = [&out](const char* what, const auto& had, const auto& has, const char* why) {
+    some_names names;
+    add_missing(
+        names, had, has, [](const auto& a, const auto& b) { return a.empty() || a == b; },
+        [what](const std::string& name) { return what + name; });
+    if (!names.empty())
+      out += (out.empty() ? "restored without its " : "; without its ") + names.text() + why;
+  };
+  gone("CD ", spec.cdroms(), is.spec().cdroms(), ": there is no such image");
+  gone("device ", spec.devices(), is.spec().devices(), ": not free on any node");
   some_names moved;
   const auto add_moved = [&](const auto& nics) {
     add_missing(

@@ -8,6 +8,7 @@
 #include "messages/firmware.hpp"
 #include "messages/vm_health.hpp"
 #include "messages/vm_next.hpp"
+#include "runtime/repl/vm_devices.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -240,6 +241,7 @@ std::vector<std::string_view> flags_that_differ(const vm_spec& asked, pb::Vm the
   std::vector<std::string_view> out;
   for (const auto& row : rows)
     if (!row.is_same(asked, there.spec())) out.push_back(row.flag);
+  add_differing_devices(asked, there.spec(), out);
   if (!has_addresses(asked, there)) out.emplace_back("--ip");
   return out;
 }

@@ -16,6 +16,7 @@
 #include "runtime/repl/same_vm.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_flags.hpp"
 
 namespace blixard::repl {
@@ -42,6 +43,7 @@ pb::VmSpec template_of(pb::Vm vm) {
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_new_tpm();
+  out.clear_devices();
   out.clear_publish();
   for (auto& nic : *out.mutable_nics()) {
     nic.clear_address();
@@ -89,6 +91,7 @@ constexpr std::uint32_t newer_flags_level = 2;
 /// Members of earlier releases would leave out what it asks for, without a word.
 bool has_newer_flags(const invocation& i) {
   if (i.has("--tpm") || i.has("--new-tpm") || i.has("--os") || i.has("--hardware")) return true;
+  if (has_device_flags(i)) return true;
   if (i.has("--mac") || i.has("--uuid")) return true;
   return std::ranges::any_of(i.flags, [](const auto& flag) {
     return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||

@@ -13,6 +13,7 @@
 #include "runtime/repl/image.hpp"
 #include "runtime/repl/suspension.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_network.hpp"
 #include "runtime/repl/vm_windows.hpp"
@@ -72,6 +73,13 @@ constexpr std::array all_flags{
               .value = "FILE",
               .help = "file that the disk image is based on",
               .repeated = true},
+    device_flag::cdrom,
+    device_flag::boot,
+    device_flag::iops,
+    device_flag::bandwidth,
+    device_flag::watchdog,
+    device_flag::return_memory,
+    device_flag::device,
     flag_spec{.name = "--command",
               .value = "TEXT",
               .help = "program and arguments, for the process backend"},
@@ -195,6 +203,18 @@ constexpr std::array changing_flags{
         .help = "trust Microsoft's keys of 2023, too; BitLocker then asks for its recovery key"},
     flag_spec{.name = "--reset-variables",
               .help = "UEFI forgets its boot entries, settings and added keys"},
+    device_flag::iops,
+    device_flag::bandwidth,
+    device_flag::other_cdrom,
+    device_flag::eject,
+    device_flag::no_cdrom,
+    device_flag::boot,
+    device_flag::watchdog,
+    device_flag::no_watchdog,
+    device_flag::return_memory,
+    device_flag::no_return_memory,
+    device_flag::device,
+    device_flag::no_device,
     flag_spec{.name = "--port",
               .value = "HOST:GUEST",
               .help = "forward one more port of its node",
@@ -600,6 +620,7 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what) {
   return fill_resources(i, spec)
       .and_then([&] { return fill_backend(i, spec); })
       .and_then([&] { return fill_disk(i, spec); })
+      .and_then([&] { return fill_devices(i, spec); })
       .and_then([&] { return fill_program(i, spec); })
       .and_then([&] { return fill_placement(i, spec, what); })
       .and_then([&] { return fill_policy(i, spec); })

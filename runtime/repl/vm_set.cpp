@@ -13,6 +13,7 @@
 #include "runtime/repl/first_boot.hpp"
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_flags.hpp"
 #include "runtime/repl/vm_network.hpp"
 
@@ -114,6 +115,7 @@ tl::expected<pb::VmSet, error> set_of(const invocation& i) {
   const auto ok = check_vm(i)
                       .and_then([&] { return fill_spec(i, spec, spec_of::change); })
                       .and_then([&] { return fill_first_boot(i, spec); })
+                      .and_then([&] { return name_devices(i, set); })
                       .and_then([&] { return fill_without(i, *set.mutable_without()); });
   if (!ok) return tl::unexpected(ok.error());
   // What was asked of these labels before goes.

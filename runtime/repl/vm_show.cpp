@@ -25,6 +25,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_cpu.hpp"
+#include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_health.hpp"
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
@@ -335,6 +336,7 @@ json disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
                    {"bytes", d.bytes()},
                    {"image", d.image()},
                    {"format", d.format()},
+                   {"io", limits_json(d.io())},
                    {"copies", std::move(copies)},
                    {"leaving", d.leaving()}});
   }
@@ -377,6 +379,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("saved memory", suspension_text(vm));
   f.add("next start", next_start_text(vm));
   add_disks(vm, names, f);
+  add_devices(vm, f);
   add_policies(vm, names, f);
   add_image(spec, f);
   f.add("tpm", tpm_text(vm));
@@ -481,6 +484,8 @@ json vm_json(const pb::Vm& vm) {
       {"runs_as", runs_as_json(vm)},
       {"next_start", next_start_json(vm)},
       {"disks", disks_json(vm.disks())},
+      {"io", limits_json(spec.io())},
+      {"devices", devices_json(vm)},
       {"traces", json(std::vector(vm.traces().begin(), vm.traces().end()))},
       {"base_image", spec.image()},
       {"nics", nics_json(vm)},

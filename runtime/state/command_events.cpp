@@ -217,6 +217,7 @@ std::optional<command_gist> of_vm_or_disk(const cmd& c) {
     case cmd::kDiskDetach:
       return of_tenant("disk", c.disk_detach());
     case cmd::kDiskSet:
+      if (c.disk_set().has_io()) return of_tenant("disk", c.disk_set(), 1);
       return with_number(of_tenant("disk", c.disk_set()), c.disk_set().bytes());
     case cmd::kDiskDelete:
       return of_tenant("disk", c.disk_delete());

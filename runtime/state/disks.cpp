@@ -10,6 +10,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/level.hpp"
@@ -53,6 +54,7 @@ class disk_commands : at_work {
   void attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
   void stay(const pb::Vm& vm, int place, pb::Answer& answer);
+  void limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm, pb::Answer& answer);
   void stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer);
   [[nodiscard]] bool is_sure(const pb::Vm& vm, pb::Answer& answer) const;
   [[nodiscard]] bool have_room(const copies& there, std::uint64_t bytes, pb::Answer& answer) const;
@@ -287,13 +289,31 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   vms_and_nodes.put_vm(std::move(next));
 }
 
+/// `vm`: that has it; null: none has.
+void disk_commands::limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
+                          pb::Answer& answer) {
+  if (const auto ok = check_limits(request.io()); !ok)
+    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+  auto& io = *disk.mutable_disk()->mutable_io();
+  change_limits(io, request.io());
+  show(disk, answer);
+  if (vm == nullptr) return vms_and_nodes.put_disk(std::move(disk));
+  pb::Vm next = *vm;
+  *next.mutable_disks(place_of(*vm, request.name()))->mutable_io() = io;
+  note(next, now(),
+       make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
+  vms_and_nodes.put_vm(std::move(next));
+}
+
 void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const std::string tenant{tenant_or_default(request.tenant())};
   const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
   if (found == nullptr && !vm) return refuse_unknown(tenant, request.name(), answer);
-  if (vm && !has_no_saved_memory(*vm, answer)) return;
   const int place = vm ? place_of(*vm, request.name()) : 0;
+  if (level() >= devices_level && request.has_io() && request.bytes() == 0)
+    return limit(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
+  if (vm && !has_no_saved_memory(*vm, answer)) return;
   const pb::Disk& old = vm ? vm->disks(place) : found->disk();
   if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
     return refuse(answer, errc::invalid_argument,

@@ -310,7 +310,8 @@ bool boots_default_guest(const pb::VmSpec& spec) noexcept {
   const bool is_command = spec.process().argv_size() > 0 && !spec.has_qemu();
   if (spec.backend() == pb::BACKEND_PROCESS || (spec.backend() == pb::BACKEND_AUTO && is_command))
     return false;
-  return spec.qemu().kernel().empty() && spec.qemu().disk_image().empty() && spec.image().empty();
+  return !spec.boots_from_cd() && spec.qemu().kernel().empty() &&
+         spec.qemu().disk_image().empty() && spec.image().empty();
 }
 
 std::string port_name(std::uint32_t host_port) {

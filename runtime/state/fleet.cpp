@@ -198,7 +198,8 @@ void fleet::put_vm(pb::Vm vm) {
   index(old.get(), now.get());
   const bool same_needs = old && needs_of(*old) == needs_of(*now) &&
                           needs_here(*old) == needs_here(*now) &&
-                          ports_of(*old) == ports_of(*now) && group_of(*old) == group_of(*now);
+                          ports_of(*old) == ports_of(*now) && group_of(*old) == group_of(*now) &&
+                          std::ranges::equal(old->spec().devices(), now->spec().devices());
   if (!same_needs) {
     if (old) charge_tenant(old->spec().tenant(), 1, needs_of(*old), sign::minus);
     charge_tenant(now->spec().tenant(), 1, needs_of(*now), sign::plus);
@@ -334,6 +335,7 @@ void fleet::charge_group(const pb::Vm& vm, node_id where, sign s) {
   std::vector<std::string> groups;
   if (auto group = group_of(vm); !group.empty()) groups.push_back(std::move(group));
   for (const auto port : ports_of(vm)) groups.push_back(port_name(port));
+  for (const auto& device : vm.spec().devices()) groups.push_back(device_name(device));
   for (const auto& group : groups) {
     group_usage now{group, where, inventory_.group_count(group, where)};
     step(now.vms, static_cast<int>(s));

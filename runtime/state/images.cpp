@@ -12,6 +12,7 @@
 #include "messages/uuid.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/command_events.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/firmware.hpp"
@@ -86,11 +87,13 @@ std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
   return out;
 }
 
-/// VMs that began as it, or will. A name alone may be that of an image that has gone.
+/// VMs that began as it, or will, or have it in a drive. A name alone may be that of an image that
+/// has gone.
 std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
   auto out = waiting_for(all, image);
   for (const auto& file : image.files())
     out.merge(std::set<vm_id>{all.by<image_index>().began_as(file.hash())});
+  out.merge(std::set<vm_id>{all.by<image_index>().in_drive(image.name())});
   return out;
 }
 
@@ -265,6 +268,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto* old = seen(tables, name, tables.of_asker);
   if (old == nullptr) return refuse_unknown(name, answer);
+  if (!is_in_no_drive(*this, *old, answer)) return;
   const bool own_copies = level() >= own_copies_level;
   const auto going = own_copies ? without_shared_files(*old) : *old;
   const auto users =
@@ -333,6 +337,8 @@ bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
     return no(who + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
               "`vm stop " + vm.spec().name() + "` first");
   if (!has_real_disks(vm, answer)) return false;
+  if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
+    return no(label(image) + " is a CD, not a disk", {});
   if (!has_own_disk(vm)) return no(who + " has no disk of its own", {});
   for (const auto& disk : vm.disks()) {
     const auto* file = file_for(image, vm, disk);
@@ -438,6 +444,9 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
               w.worded("--image and --disk-image cannot be used together",
                        "its disk is either an image of the cluster or a file of yours"),
               "leave one of the two out");
+  if (w.level() >= devices_level && image->has_cd() && !image->cd().is_disk_too())
+    return no(errc::invalid_argument, label(*image) + " is a CD, not a disk",
+              "put it into a drive: --cdrom " + image->name() + " --disk SIZE");
   const auto& own = image->files(0);
   if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());
   if (spec.disk_bytes() < own.disk_bytes())

@@ -30,6 +30,8 @@ reason why_never_live(const pb::Vm& vm, const pb::Node& from) {
     return make_reason(reason::COLD_PROCESS);
   const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
   if (!runs || vm.desired() == pb::DESIRED_STOPPED) return make_reason(reason::COLD_NOT_RUNNING);
+  if (!vm.spec().devices().empty())
+    return make_reason(reason::COLD_DEVICE, {}, {vm.spec().devices(0)});
   if (!vm.disks().empty() && !is_copied(vm)) return make_reason(reason::COLD_ONE_COPY);
   const auto& ports = (vm.has_runs_as() ? vm.runs_as() : vm.spec()).ports();
   if (!ports.empty() && !has_network(from))

@@ -74,6 +74,10 @@ class move_planner {
 
   /// False: it would move cold, which who asks does not want.
   [[nodiscard]] bool is_as_asked(const pb::MovePlan& plan) const {
+    // QEMU drops such pages on one node, and does not tell the other.
+    if (request_.verify() && vm_.spec().returns_memory())
+      return no("returns free memory to its host, so its memory differs between two nodes",
+                "move it without --verify");
     if (plan.live() || !(request_.only_live() || request_.verify())) return true;
     return no(
         "cannot move live: " + words::say(plan.why(), limits::level, names_of(all_.inventory())),

@@ -136,6 +136,7 @@ void of_everybody(const pb::VmSpec& spec, judge& j) {
   const auto is_low = [](const pb::PortForward& p) { return p.host() < first_free_port; };
   takes_operator(!spec.publish().empty(), "--publish");
   takes_operator(std::ranges::any_of(spec.ports(), is_low), "--port below 1024");
+  takes_operator(!spec.devices().empty(), "--device");
   takes_operator(spec.priority() > usual_priority, "--priority above 500");
 }
 

@@ -104,6 +104,7 @@ std::string shape_of(const pb::VmSpec& spec, const plan_options& options) {
   out += static_cast<char>(spec.firmware());
   for (const auto& p : spec.ports()) out += port_name(p.host());  // each begins with a '/'
   out += spec.tpm() ? 'T' : '-';
+  for (const auto& name : spec.devices()) out += device_name(name) + '/';
   out += spec.tenant();
   const auto at = out.size();
   out.resize(at + placement_bytes);

@@ -13,7 +13,7 @@ namespace {
 
 bool can_advance(const pb::VmSpec& spec, const plan_options& o) noexcept {
   return o.rejected_max == 0 && o.listed_max <= ranked_max / 2 && spec.ports().empty() &&
-         spec.placement().spread().empty();
+         spec.devices().empty() && spec.placement().spread().empty();
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include "messages/limits.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/level.hpp"
@@ -207,6 +208,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return check_times(s); })
       .and_then([&] { return check_copies(s, level); })
       .and_then([&] { return level < firmware_level ? checked{} : check_firmware(s); })
+      .and_then([&] { return level < devices_level ? checked{} : check_devices(s); })
       .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
       .and_then([&] { return level < health_level ? checked{} : check_health(s); })
       .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
@@ -239,6 +241,8 @@ void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
       s.set_backend(pb::BACKEND_QEMU);
     else if (!s.process().argv().empty())
       s.set_backend(pb::BACKEND_PROCESS);
+    else if (level >= devices_level && has_devices(s))
+      s.set_backend(pb::BACKEND_QEMU);
   }
   const bool has_firmware_disk = level >= firmware_level && wants_firmware_disk(s);
   if (has_firmware_disk && s.backend() == pb::BACKEND_AUTO) s.set_backend(pb::BACKEND_QEMU);

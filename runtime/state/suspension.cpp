@@ -71,6 +71,9 @@ bool may_be_suspended(const pb::Vm& vm, pb::Answer& answer) {
   if (vm.backend() != pb::BACKEND_QEMU)
     return no("is a process, whose memory cannot be saved",
               typed_for(vm, "pause") + " halts it where it is");
+  if (!vm.spec().devices().empty())
+    return no("has device " + quote(vm.spec().devices(0)) + " of its host, which cannot be saved",
+              typed_for(vm, "pause") + " halts it where it is");
   if (vm.move_to() != 0)
     return no("is moving to node " + std::to_string(vm.move_to()),
               "wait for that, or " + typed_for(vm, "move", "--abort"));

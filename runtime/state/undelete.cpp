@@ -13,6 +13,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/images.hpp"
@@ -207,6 +208,7 @@ bool undeletion::take_addresses() {
   if (!has_macs) without.add_names("--mac");
   if (spec().uuid() != before.spec().uuid()) without.add_names("--uuid");
   if (same && has_macs) *vm_.mutable_spec()->mutable_nics() = before.spec().nics();
+  if (eject_deleted(*this, vm_)) without.add_names("--cdrom");
   if (!same && !before.nics().empty()) without.add_names("--ip");
   if (!before.next().nics().empty()) without.add_names("--network");
   if (!without.names().empty()) note(vm_, now(), std::move(without));

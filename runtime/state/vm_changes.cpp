@@ -4,6 +4,7 @@
 #include <array>
 
 #include "messages/vm_copies.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/identity.hpp"
@@ -29,6 +30,9 @@ constexpr std::array<std::uint32_t, 10> changeable_too{
 
 constexpr std::array<std::uint32_t, 3> of_tpm_and_windows{
     spec::kTpmFieldNumber, spec::kOsFieldNumber, spec::kHardwareFieldNumber};
+constexpr std::array<std::uint32_t, 5> of_devices{
+    spec::kCdromsFieldNumber, spec::kCdromFirstFieldNumber, spec::kWatchdogFieldNumber,
+    spec::kDevicesFieldNumber, spec::kReturnsMemoryFieldNumber};
 
 template <class Fields>
 bool has_field(const Fields& fields, int field) {
@@ -170,6 +174,7 @@ void change_the_rest(spec& to, const pb::VmSet& request) {
   change_first_boot(to, request);
   change_boot(to, request);
   change_command(to, request);
+  change_devices(to, request);
   change_health(to, request);
 }
 
@@ -180,6 +185,7 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
     const bool changes =
         has_field(changeable, static_cast<int>(field)) ||
         (level >= tpm_level && has_field(of_tpm_and_windows, static_cast<int>(field))) ||
+        (level >= devices_level && has_field(of_devices, static_cast<int>(field))) ||
         (level >= set_all_level && has_field(changeable_too, static_cast<int>(field)));
     if (!changes) return field;
   }

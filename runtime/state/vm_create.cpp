@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "messages/uuid.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/firmware.hpp"
@@ -153,6 +154,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   pb::Image image;
   if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
   if (!decide_boot(w, spec, image, answer)) return false;
+  if (!give_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
   // What is put back from a backup has had its first boot.
   if (w.level() >= seed_level && !spec.image().empty() && !image.passing())

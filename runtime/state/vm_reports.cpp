@@ -6,6 +6,7 @@
 
 #include "messages/vm_suspension.hpp"
 #include "runtime/state/copies.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/firmware.hpp"
@@ -287,6 +288,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     hear_of_arrival(*this, *vm, one);
     vm = vms_and_nodes.vm(id);
   }
+  if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
   const auto stored = std::exchange(vm, with_memory_report(*this, vm, one));
   if (vm->generation() != stored->generation()) {

@@ -25,6 +25,7 @@
 #include "messages/vm_next.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/state/copy_places.hpp"
+#include "runtime/state/devices.hpp"
 #include "runtime/state/events.hpp"
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/firmware.hpp"
@@ -104,6 +105,7 @@ void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
     *next.mutable_nics() = old.nics();
     *gets.mutable_nics() = has.nics();
   }
+  let_devices_wait(has, gets, later);
   if (!same_bytes(gets.qemu(), has.qemu())) {
     *later.mutable_qemu() = gets.qemu();
     gets.clear_qemu();
@@ -265,7 +267,7 @@ bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& 
       level() >= set_all_level && !same_bytes(old.spec().placement(), next.spec().placement());
   if (is_placed_anew && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
     return false;
-  const auto* node = in.find(node_id{old.node()});
+  const auto* node = in.find(node_id{next.node()});
   if (node == nullptr) return true;  // it is placed when it starts
   const auto lack = lacks(*node, old, next.spec());
   const auto off = keeps_off(*node, old, next.spec());
@@ -354,6 +356,7 @@ bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next
   if (!std::ranges::equal(before.after(), to.after()) &&
       !may_start_after(vms_and_nodes, before, to, answer))
     return false;
+  if (!take_devices(*this, old, before, is_at_rest(old), next, answer)) return false;
   const bool is_connected_anew =
       !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
   // Who takes a change back gets the address again with which the VM runs.

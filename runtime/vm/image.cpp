@@ -164,7 +164,7 @@ tl::expected<std::string, error> find_image_format(const std::string& path) {
   // Images of both kinds, for CDs and for sticks, have a boot sector, too: these are fine.
   if (has(*head, 32769, "CD001") && !has(*head, 510, "\x55\xaa"))
     return not_an_image(path, "a CD that does not boot as a disk",
-                        "use a cloud image, or one that is made for USB sticks, too");
+                        "make an image of it, and give that with --cdrom: see `help image add`");
   return "raw";
 }
 

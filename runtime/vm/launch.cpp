@@ -10,11 +10,13 @@
 #include "messages/identity.hpp"
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_devices.hpp"
 #include "messages/vm_next.hpp"
 #include "messages/vm_suspension.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/tap.hpp"
+#include "runtime/vm/devices.hpp"
 #include "runtime/vm/firmware.hpp"
 #include "runtime/vm/host.hpp"
 #include "runtime/vm/image.hpp"
@@ -188,6 +190,7 @@ tl::unexpected<error> boots_nothing() {
 /// Whether the VM's firmware starts from the disk that begins so. Errors: it is to, and cannot.
 /// Another system in its place is nothing that anybody has asked for.
 tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& spec) {
+  if (may_boot_cd(spec)) return true;  // it goes on to its drives
   const auto needs = firmware_of(head);
   if (is_uefi(spec))  // which says itself where it finds nothing
     return spec.boots_own_disk() || needs == pb::FIRMWARE_UEFI || needs == pb::FIRMWARE_BOTH;
@@ -286,6 +289,11 @@ tl::expected<void, error> add_tpm_and_windows(launch_plan& plan, qemu_request& r
   return plan_tpm(vm, r, host.swtpm).map([&](tpm_plan tpm) { plan.tpm = std::move(tpm); });
 }
 
+tl::expected<void, error> give_devices(qemu_request& r, const pb::Vm& vm,
+                                       const launch_context& context) {
+  return devices_of(vm, context).map([&r](qemu_devices all) { r.devices = std::move(all); });
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -304,8 +312,10 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   r.disk_image = absolute(spec.qemu().disk_image());
   if (auto added = add_ports(r, spec); !added) return added;
   if (auto chosen = choose_firmware(vm, r); !chosen) return chosen;
+  if (auto given = give_devices(r, vm, context); !given) return given;
   // What a snapshot was taken of may have had its system from elsewhere.
-  const bool may_boot_from_disk = r.kernel.empty() && !spec.image().empty();
+  const bool may_boot_from_disk =
+      r.kernel.empty() && (!spec.image().empty() || spec.boots_from_cd() || may_boot_cd(spec));
   if (may_boot_from_disk)
     if (auto found = add_disks(plan, r, vm, context); !found) return found;
   if (may_boot_from_disk && context.incoming != nullptr) {

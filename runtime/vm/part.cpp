@@ -61,7 +61,10 @@ launch_context vm_common::context() const {
           [this] { return environment.store().open_attached(files); },
           std::move(copied),
           o.link_mtu,
-          o.network_space};
+          o.network_space,
+          nullptr,
+          o.data_dir,
+          &o.devices};
 }
 
 void vm_common::keep_plan() const {

@@ -9,6 +9,7 @@
 #include "messages/cluster.pb.h"
 #include "messages/vm_copies.hpp"
 #include "runtime/vm/last_run.hpp"
+#include "runtime/vm/part_devices.hpp"
 
 namespace blixard::vm {
 
@@ -29,6 +30,8 @@ void vm_arrival::take(const move_question& question, answerer answer) {
     if (vm_.state.memory.is == memory_state::step::none) give_up("it was offered again");
     return no(errc::unavailable, "the QEMU of an earlier try has not ended");
   }
+  if (const auto* medium = missing_medium(vm_))
+    return no(errc::overloaded, "it has not got image " + medium->image() + " yet");
   if (const auto started = start(question); !started) {
     is_over_ = true;
     return no(started.error().code, started.error().message);

@@ -14,6 +14,10 @@
 namespace blixard::vm {
 namespace {
 
+// The other node says errc::overloaded while it fetches a CD of the VM.
+constexpr std::uint64_t fetch_for_ms = 1'800'000;
+constexpr std::uint64_t fetch_again_ms = 250;
+
 /// Of another node, or of QEMU.
 std::string as_one_line(const std::string& text) {
   constexpr std::size_t most_bytes = 400;
@@ -140,6 +144,11 @@ void vm_departure::offered(const memory_answer& answer, const unique_fd& stream)
     return;
   }
   const auto code = answer.error().code;
+  if (code == errc::overloaded && vm_.now_ms < offer_until_ms_ + fetch_for_ms) {
+    step_ = step::offers_later;
+    due_ms_ = vm_.now_ms + fetch_again_ms;
+    return;
+  }
   const bool may_pass = code == errc::unavailable || code == errc::connection_lost;
   if (!may_pass || vm_.now_ms >= offer_until_ms_)
     return fail(code == errc::connection_lost ? pb::Why::MEMORY_NOT_SENT : pb::Why::TARGET_REFUSES,

@@ -210,6 +210,7 @@ void qemu_line::on_qmp_event(const qmp_message& m) {
   if (m.name == "STOP" && is_held_by_guard()) status_ms_ = vm_.now_ms + standstill_ms;
   if (m.name == "RESUME")
     status_ms_ = vm_.now_ms + (vm_.life.now() == condition::stalled ? settle_ms : 0);
+  if (m.name == "WATCHDOG") vm_.watchdog_ms = std::max(vm_.now_ms, vm_.watchdog_ms + 1);
   if (m.name == "RESET")
     for (auto* part : vm_.parts) part->reboots();
   if (m.name == "SHUTDOWN") {

@@ -104,6 +104,7 @@ pb::VmReport_One vm_reports::all() const {
                                     : backend_kind::process;
   r.set_backend(backend == backend_kind::qemu ? pb::BACKEND_QEMU : pb::BACKEND_PROCESS);
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
+  r.set_watchdog_ms(vm_.watchdog_ms);
   suspension_.tell(r);
   if (!vm_.lives()) return r;
   r.set_pid(vm_.state.pid);

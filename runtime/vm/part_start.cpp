@@ -21,6 +21,7 @@ void vm_start::begin() {
   if (may_be_handed_over(*vm_.wanted)) holds = "waits until its live move has ended";
   if (holds.empty() && snapshots_.holds_disks())
     holds = "waits until its disk is copied for a snapshot";
+  if (holds.empty()) holds = devices_.fetch();
   if (!holds.empty()) {
     waits_for_ = step::others;
     look_ms_ = vm_.now_ms + look_again_ms;

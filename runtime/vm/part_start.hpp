@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "runtime/vm/part_devices.hpp"
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/part_suspension.hpp"
@@ -19,8 +20,12 @@ namespace blixard::vm {
 class vm_start final : public vm_part {
  public:
   vm_start(vm_common& vm, guard_line& guard, const vm_snapshots& snapshots,
-           vm_suspension& suspension)
-      : vm_part(vm), guard_(guard), snapshots_(snapshots), suspension_(suspension) {}
+           vm_suspension& suspension, live_devices& devices)
+      : vm_part(vm),
+        guard_(guard),
+        snapshots_(snapshots),
+        suspension_(suspension),
+        devices_(devices) {}
 
   void begin();
   [[nodiscard]] bool is_under_way() const noexcept { return waits_for_ != step::nothing; }
@@ -46,6 +51,7 @@ class vm_start final : public vm_part {
   guard_line& guard_;
   const vm_snapshots& snapshots_;
   vm_suspension& suspension_;
+  live_devices& devices_;
   step waits_for_ = step::nothing;
   std::uint64_t look_ms_ = 0;             // whether others are done with the VM
   std::vector<std::string> claimed_for_;  // disks of the last claim

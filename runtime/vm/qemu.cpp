@@ -43,7 +43,8 @@ tl::expected<void, error> check(const qemu_request& r) {
   for (const auto& disk : r.disks)
     if (has_control_characters(disk.path) || has_control_characters(disk.name))
       return tl::unexpected(invalid("control characters in a QEMU argument"));
-  if (r.kernel.empty() && r.disk_image.empty() && !(r.boots_from_disk && !r.disks.empty()))
+  if (r.kernel.empty() && r.disk_image.empty() &&
+      !(r.boots_from_disk && (!r.disks.empty() || !r.devices.drives.empty())))
     return tl::unexpected(invalid("neither a kernel nor a disk image to boot"));
   if (r.accelerator != "kvm" && r.accelerator != "tcg")
     return tl::unexpected(invalid("unknown accelerator '" + r.accelerator + "'"));
@@ -266,7 +267,8 @@ void add_kernel(arguments& argv, const qemu_request& r) {
 
 bool is_microvm(const qemu_request& r) noexcept {
   if (r.tpm || r.windows.is) return false;
-  return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty();
+  return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty() &&
+         !r.devices.need_q35();
 }
 
 std::uint64_t memory_within(unsigned address_bits) noexcept {
@@ -351,6 +353,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_loose_cards(argv, r, microvm);
   add_agent(argv, microvm);
   add_balloon(argv, microvm);
+  add_devices(argv, r.devices);
   // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
   // the ISA bus, where it takes no other device's place.
   if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});

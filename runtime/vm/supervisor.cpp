@@ -387,7 +387,8 @@ void supervisor::impl::claim_disks(std::uint64_t vm, std::vector<std::string> di
 }
 
 void supervisor::impl::make_disks(std::uint64_t vm, std::vector<disk_base> disks) {
-  const auto tell = [this, vm](disks_made news) {
+  const auto tell = [this, vm, of_media = disks.front().format == medium_format](disks_made news) {
+    news.of_media = of_media;
     post([vm, news = std::move(news)](impl& self, std::uint64_t now_ms) {
       if (const auto it = self.entries_.find(vm); it != self.entries_.end())
         it->second->disks_are(news, now_ms);

@@ -177,7 +177,7 @@ void vm_entry::claimed(const std::vector<std::string>& disks, claimed_disks lock
 
 void vm_entry::disks_are(const disks_made& news, std::uint64_t now_ms) {
   begin(now_ms);
-  start_.disks_are(news);
+  news.of_media ? devices_.media_are(news) : start_.disks_are(news);
   pump();
 }
 

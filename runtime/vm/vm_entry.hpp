@@ -15,6 +15,7 @@
 #include "runtime/vm/part_agent.hpp"
 #include "runtime/vm/part_arrival.hpp"
 #include "runtime/vm/part_departure.hpp"
+#include "runtime/vm/part_devices.hpp"
 #include "runtime/vm/part_disks.hpp"
 #include "runtime/vm/part_figures.hpp"
 #include "runtime/vm/part_guard.hpp"
@@ -119,7 +120,8 @@ class vm_entry {
   vm_snapshots snapshots_{vm_, qemu_, agent_};
   vm_figures figures_{vm_, qemu_, agent_};
   vm_suspension suspension_{vm_, guard_, [this] { return is_being_changed(); }};
-  vm_start start_{vm_, guard_, snapshots_, suspension_};
+  live_devices devices_{vm_, qemu_};
+  vm_start start_{vm_, guard_, snapshots_, suspension_, devices_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
   vm_departure departure_{vm_, guard_, qemu_, [this] {

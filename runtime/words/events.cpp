@@ -56,6 +56,7 @@ constexpr auto command_rows = std::to_array<command_row>({
     {cmd::kDiskAttach, 0, {"disk.attach", "attached to VM $", "attach it to VM $"}},
     {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
     {cmd::kDiskSet, 0, {"disk.set", "resized to #", "resize it to #"}},
+    {cmd::kDiskSet, 1, {"disk.set", "its limits are changed", "change its limits"}},
     {cmd::kDiskDelete, 0, {"disk.delete", "deleted", "delete it"}},
     {cmd::kDiskRemove, 0, {"disk.delete", "deleted", "delete it"}},
     {cmd::kDiskVerify, 0, {"disk.verify", "its copies are to be compared", "compare its copies"}},
@@ -271,6 +272,12 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return "first-boot settings";
     case s::kNicsFieldNumber:
       return "networks";
+    case s::kCdromsFieldNumber:
+      return "CDs";
+    case s::kCdromFirstFieldNumber:
+      return "boot order";
+    case s::kIoFieldNumber:
+      return "disk limits";
     case s::kPublishFieldNumber:
       return "published ports";
     case s::kAfterFieldNumber:

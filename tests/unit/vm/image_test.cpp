@@ -58,7 +58,7 @@ TEST_F(images, what_is_no_image_is_refused_with_the_command_that_makes_one) {
       {"BZh9", "bzip2", "bzip2 -d"},
       {"PK\x03\x04", "zip", "unzip"},
       {ova, "tar", "tar -xf"},
-      {iso, "CD", "cloud image"},
+      {iso, "CD", "--cdrom"},
   };
   for (const auto& r : rows) {
     SCOPED_TRACE(r.what);

@@ -452,6 +452,8 @@ TEST(words, there_are_some_for_every_code) {
     EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
     known.insert(code);  // the texts: the tests of firmware
   }
+  for (int of_devices = reason::LACKS_DEVICE; of_devices <= reason::DISK_LIMITED; ++of_devices)
+    known.insert(of_devices);  // tests/unit/devices
   for (const auto& [why, text] : about_health()) known.insert(why.code());
   for (const auto& [why, text] : about_tasks()) known.insert(why.code());
   for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {

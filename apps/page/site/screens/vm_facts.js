@@ -17,6 +17,8 @@ export const facts = vm =>
 
 const sizeText = ({ vcpus, memory_bytes }) => `${count(vcpus, 'vCPU')}, ${size(memory_bytes)}`;
 const each = texts => texts.filter(Boolean).map(text => h('p', text));
+const limits = ({ iops, bandwidth }) =>
+  [iops && `${iops} IOPS`, bandwidth && `${size(bandwidth)}/s`].filter(Boolean).join(', ');
 
 const STEPS = {
   disk: 'its disk is copied',
@@ -44,11 +46,16 @@ function moves({ move, last_move: last }) {
 function settings(vm) {
   const { node, require, anti_affinity: group, max_per_node: most, soft, spread } = vm.placement;
   const runsAs = vm.runs_as && sizeText(vm.runs_as);
+  const { devices } = vm;
   return card('Settings', null, pairs([
     ['Size', each([sizeText(vm), runsAs && runsAs !== sizeText(vm) && h('small', `${runsAs} until its next start`)])],
     ['CPU', vm.cpu && each([vm.cpu.model || vm.cpu.wanted, vm.cpu.model === 'host' && h('small', 'cannot move live')])],
     ['Firmware', { bios: 'BIOS', uefi: 'UEFI', secure: 'UEFI with secure boot' }[vm.firmware]],
     ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
+    ['CDs', each([devices.cdroms.map(name => name || 'empty').join(', '),
+      devices.reason && h('small', prose(devices.reason))])],
+    ['Devices', [...devices.of_host, devices.watchdog && 'watchdog'].filter(Boolean).join(', ')],
+    ['Disk limits', limits(vm.io)],
     ['Program', vm.command.length > 0 && h('code', vm.command.map(quoted).join(' '))],
     ['Windows', vm.windows && `disk ${vm.windows.disk}, links ${vm.windows.links}`],
     ['TPM', vm.tpm !== 'none' && (vm.tpm === 'new' ? '2.0, a new one at its next start' : '2.0')],

@@ -1,0 +1,132 @@
+#!/usr/bin/env python3
+"""CDs, the watchdog and limits of disks, as guests of a few hundred bytes see them."""
+import pathlib
+import shutil
+import sys
+import time
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import counting_disk  # noqa: E402
+import small_cd  # noqa: E402
+from harness import Case, eventually, main  # noqa: E402
+
+NODE = ("--backend", "qemu", "--disk", "10G", "--memory", "4G")
+SMALL = ("--memory", "32M", "--stop-timeout", "1")
+
+
+def setUpModule():
+    if shutil.which("qemu-system-x86_64") is None:
+        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+
+
+class Devices(Case):
+    def add(self, name, data):
+        (self.folder / name).write_bytes(data)
+        return self.nodes.ctl("image", "add", name, str(self.folder / name))[1]
+
+    def refused(self, why, *words):
+        code, answer = self.nodes.ctl(*words)
+        self.assertNotEqual(code, 0, answer)
+        self.assertIn(why, str(answer))
+
+    def vm(self, verb="show", *more):
+        return self.nodes.ok("vm", verb, "pc", *more)
+
+    def console(self):
+        code, answer = self.nodes.ctl("vm", "logs", "pc", "-n", "100000")
+        return answer["result"]["lines"] if code == 0 else []
+
+    def says(self, line):
+        """Waits until the guest has said so last."""
+        eventually(
+            lambda: f"the guest says {line}: {self.console()[-5:]} {self.vm()}",
+            lambda: self.console()[-1:] == [line],
+        )
+
+    def test_a_system_is_installed_from_a_cd_that_changes_moves_and_is_ejected(self):
+        self.nodes = self.cluster(3, *NODE)
+        code = small_cd.boot_image(self.folder)
+        setup = small_cd.image("setup", code)
+        image = self.add("setup", setup)["result"]
+        self.assertEqual(image["files"][0]["format"], "iso")
+        self.assertEqual(image["cd"], {"bios": True, "uefi": False, "disk_too": False})
+        self.assertIn("is incomplete", str(self.add("cut", setup[:-4096])))
+        self.refused("is a CD, not a disk", "vm", "create", "pc", "--image", "setup")
+        self.add("rescue", small_cd.image("rescue", code))
+
+        def holders():
+            return self.nodes.ok("image", "show", "setup")["files"][0]["nodes"]
+
+        eventually("two nodes have it", lambda: len(holders()) == 2)
+        lacking = ({1, 2, 3} - set(holders())).pop()
+        home = str(holders()[0])
+        self.vm("create", "--cdrom", "setup", "--disk", "1M", "--node", home, *SMALL)
+        self.says("setup")
+        self.refused("is in a drive of VM 'pc'", "image", "delete", "setup")
+
+        self.vm("set", "--node", "any", "--boot", "cdrom")
+        self.vm("restart")
+        eventually("the CD boots before the system", lambda: self.console().count("cd booted") == 2)
+        self.vm("move", "--to", str(lacking), "--live")
+        eventually(lambda: f"it has moved: {self.vm()}", lambda: self.vm()["node"] == lacking)
+        self.says("setup")
+        self.assertEqual(self.console().count("cd booted"), 2, "it goes on, with a CD that was fetched")
+        pid = self.vm("set", "--cdrom", "rescue")["pid"]
+        self.says("rescue")
+        self.assertEqual(self.vm()["pid"], pid)
+        self.nodes.ok("image", "delete", "setup")
+
+        self.vm("suspend")
+        eventually("it is suspended", lambda: self.vm()["phase"] == "suspended")
+        self.refused("keeps its CDs", "vm", "set", "pc", "--eject")
+        self.vm("resume")
+        eventually("it runs", lambda: self.vm()["phase"] == "running")
+        self.nodes.ok("snapshot", "create", "pc@installed")
+        self.assertEqual(self.console().count("cd booted"), 3)
+        self.vm("set", "--eject")
+        self.says("disk booted")
+
+        more = ("--cdrom", "rescue", "--boot", "disk", "--watchdog", "--return-memory")
+        waits = self.vm("set", *more)["next_start"]
+        self.assertEqual(waits, {"boot": "disk", "watchdog": True, "return_memory": True})
+        self.vm("restart")
+        eventually(
+            lambda: f"its watchdog fires: {self.vm()}",
+            lambda: any("watchdog has reset" in e["text"] for e in self.vm()["events"]),
+        )
+        eventually("its system boots again", lambda: self.console().count("disk booted") > 2)
+
+    def counts_a_second(self):
+        """Each takes a read and a write. A busy machine makes it less, and never more."""
+        began = time.monotonic()
+        first = max(counting_disk.said(self.console()), default=0)
+        last = eventually(
+            lambda: f"the guest counts: {self.vm()}",
+            lambda: (n := max(counting_disk.said(self.console()), default=0)) > first + 3 and n,
+        )
+        return (last - first - 1) / (time.monotonic() - began)
+
+    def test_limits_change_while_it_runs_and_it_has_a_device_that_is_not_plugged_in(self):
+        self.nodes = self.cluster(1, *NODE, "--device", "dongle=usb:ffff:fffe")
+        self.add("counter", counting_disk.image())
+        self.vm("create", "--image", "counter", "--device", "dongle", *SMALL)
+        self.refused(
+            "another VM has its device", "vm", "create", "other", "--image", "counter",
+            "--device", "dongle",
+        )  # fmt: skip
+        eventually("it is fast", lambda: self.counts_a_second() > 4)
+        self.vm("set", "--iops", "4")
+        eventually("it is slow", lambda: self.counts_a_second() < 2.5)
+        self.nodes.ok("disk", "set", "pc", "--iops", "1000")
+        eventually("its disk has a limit of its own", lambda: self.counts_a_second() > 4)
+        self.nodes.ok("disk", "set", "pc", "--iops", "0")
+        eventually("it is slow again", lambda: self.counts_a_second() < 2.5)
+        self.vm("set", "--iops", "0")
+        eventually("it is fast again", lambda: self.counts_a_second() > 4)
+        self.assertEqual(self.vm()["devices"]["reason"], "")
+        self.refused("cannot be saved", "vm", "suspend", "pc")
+
+
+if __name__ == "__main__":
+    main()
