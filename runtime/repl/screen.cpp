@@ -74,6 +74,10 @@ class picture_taking final : public procedure {
     std::error_code unknown;
     if (fs::is_directory(path_, unknown)) path_ = (fs::path{path_} / usual).string();
     const auto there = fs::status(path_, unknown);
+    if (const auto folder = fs::path{path_}.parent_path();
+        !folder.empty() && fs::status(folder, unknown).type() == fs::file_type::not_found)
+      return finish_with(
+          make_error(errc::not_found, "there is no folder " + build::shown(folder.string())));
     if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
       return finish_with(
           make_error(errc::invalid_argument,

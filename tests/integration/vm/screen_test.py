@@ -169,6 +169,7 @@ class Screen(Case):
         self.assertGreater(got["bytes"], 64 << 10, "it comes in several pieces")
         painted(file.read_bytes())
         self.assertIn("not a regular file", self.refusal("screen", "pc", "/dev/null"))
+        self.assertIn("there is no folder", self.refusal("screen", "pc", str(self.folder / "no" / "pc.png")))
         self.assertIn("there is no VM", self.refusal("screen", "nobody", str(file)))
         self.assertEqual([path.name for path in self.folder.glob("pc.png*")], ["pc.png"])
 
@@ -237,7 +238,7 @@ class Screen(Case):
         eventually("the page is back", lambda: self.has_viewer(self.other))
         b.find("button", "Ctrl-Alt-Del")
         shows(BLUE)
-        b.keys(GREEN)
+        b.keys("t" + GREEN)
         shows(GREEN)
         [canvas] = b.run("return document.querySelector('.display canvas')").values()
         b.call(f"/element/{canvas}/click", {})

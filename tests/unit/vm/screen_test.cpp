@@ -12,6 +12,7 @@
 #include "messages/vm_screen.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/vm/qemu.hpp"
+#include "runtime/vm/screen_devices.hpp"
 #include "runtime/vm/screen_pictures.hpp"
 #include "runtime/vm/screen_viewers.hpp"
 #include "tests/unit/vm/support.hpp"
@@ -195,6 +196,12 @@ TEST(screen, moves_no_other_device_and_goes_with_the_memory) {
   EXPECT_TRUE(std::equal(without.begin(), without.end(), with.begin()));
   ASSERT_TRUE(take_shape(r, decode_shape(encode(shape_of(seeing))).value()));
   EXPECT_TRUE(r.screen);
+}
+
+TEST(screen, shares_the_controller_of_other_usb_devices) {
+  std::vector<std::string> argv{"-device", usb_controller_device()};
+  add_screen(argv);
+  EXPECT_EQ(std::ranges::count(argv, usb_controller_device()), 1);
 }
 
 }  // namespace
