@@ -17,7 +17,6 @@ constexpr std::uint64_t ns(Duration d) {
 pb::VmSpec placed_part(const pb::VmSpec& spec) {
   pb::VmSpec out;
   out.set_name(spec.name());
-  out.set_tpm(spec.tpm());
   out.set_tenant(spec.tenant());
   out.set_vcpus(spec.vcpus());
   out.set_memory_bytes(spec.memory_bytes());

@@ -53,7 +53,7 @@ tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_p
       errc::invalid_state,
       std::string{"the state of its TPM is "} + (is_damaged ? "damaged" : "missing") +
           "; restore a snapshot or a backup, or stop it and give it a TPM without the keys of "
-          "this one (`vm set` with --new-tpm)"));
+          "this one (`vm set NAME --new-tpm`)"));
 }
 
 guard_tpm::~guard_tpm() { remove_tpm_folder(); }

@@ -201,8 +201,9 @@ class Windows(Guests):
         (cd := self.folder / "cd").mkdir()
         # Prints the keys that the BIOS gives it, each with a line's end.
         (cd / "boot").write_bytes(bytes.fromhex("31c0 cd16 baf803 88e0 0430 ee b00a ee ebef").ljust(2048, b"\0"))
-        subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-b", "boot", "-no-emul-boot", "-o",
-                        self.folder / "setup.iso", cd], check=True, capture_output=True)
+        subprocess.run(["xorriso", "-as", "mkisofs", "-quiet", "-b", "boot", "-no-emul-boot", "-eltorito-alt-boot",
+                        "-e", "boot", "-no-emul-boot", "-o", self.folder / "setup.iso", cd],
+                       check=True, capture_output=True)
         self.nodes.ok("image", "add", "setup", str(self.folder / "setup.iso"))
         self.nodes.ok("vm", "create", "pc", "--os", "windows", "--cdrom", "setup", "--firmware", "bios",
                       "--memory", "32M", "--disk", "1M")
@@ -210,6 +211,11 @@ class Windows(Guests):
         eventually("Enter is pressed", lambda: f"\n{chr(0x1C + 0x30)}\n" in self.file("console.log").read_text())
         self.assertIn("Windows 11 installs only with --memory 4G --disk 64G --firmware secure",
                       run("ctl", "--connect", self.nodes[0].address, "vm", "show", "pc")[1])
+        if os.path.exists("/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"):
+            self.nodes.ok("vm", "create", "usual", "--os", "windows", "--cdrom", "setup", "--disk", "1M")
+            vm = self.until(lambda vm: vm["tpm"] == "kept" and vm["phase"] == "running", "usual")
+            self.assertEqual((vm["vcpus"], vm["memory_bytes"]), (2, 4096 * MIB))
+            self.assertIn("secboot", str(self.plan("usual")["argv"]))
 
     def test_driver_and_clock_of_a_guest_with_an_agent_are_kept_and_the_agent_shuts_it_down(self):
         guest = writing_guest.with_agent()

@@ -18,7 +18,9 @@ struct tpm_cluster : live_cluster {
     come(2, "qemu { swtpm: true }");
   }
   pb::Answer create(const std::string& spec) {
-    return f.create(from_text<pb::VmSpec>("name: 'pc' " + spec));
+    return give(
+        "vm_create { uuid: 'uuuuuuuuuuuuuuuu' disk_id: 'dddddddddddddddd' spec { name: 'pc' " +
+        spec + " } }");
   }
   pb::Answer set(const std::string& what) { return give("vm_set { name: 'pc' " + what + " }"); }
   void says(const std::string& what) {
@@ -40,7 +42,7 @@ struct tpm_cluster : live_cluster {
 
 TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_copies_go_only_where_swtpm_is) {
   const auto refused = create("tpm: true placement { node: 1 }");
-  EXPECT_THAT(refused.message(), HasSubstr("lacks swtpm, which a TPM needs"));
+  EXPECT_THAT(refused.DebugString(), HasSubstr("lacks swtpm, which a TPM needs"));
   EXPECT_THAT(refused.hint(), HasSubstr("install the package swtpm on node 1"));
   const auto pc = create("tpm: true disk_bytes: 1048576").vm();
   EXPECT_EQ(pc.node(), 2U);
@@ -56,6 +58,7 @@ TEST_F(tpm_cluster, a_new_tpm_is_asked_for_while_it_is_stopped_and_made_once) {
   const auto pc = f.vm("pc");
   ASSERT_NE(firmware_disk_of(pc), nullptr);
   EXPECT_EQ(pc.tpm_disk(), firmware_disk_of(pc)->id());
+  EXPECT_NE(pc.tpm_disk(), "");
   EXPECT_THAT(set("spec { new_tpm: true }").message(), HasSubstr("is up"));
   stop();
   ASSERT_EQ(set("spec { new_tpm: true }").message(), "");
