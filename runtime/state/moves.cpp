@@ -6,11 +6,13 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "messages/vm_copies.hpp"
 #include "runtime/state/copies.hpp"
 #include "runtime/state/copy_places.hpp"
 #include "runtime/state/drains.hpp"
+#include "runtime/state/feasibility.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/hand_over.hpp"
 #include "runtime/state/level.hpp"
@@ -49,6 +51,22 @@ bool can_take(const inventory& in, const pb::Vm& vm, node_id to) {
   if (is_good_on(vm, to)) options.homes = home;
   return fits(in, vm.spec(), to, options) ||
          (vm.outgrown() && fits(in, as_it_runs_here(vm).spec(), to, options));
+}
+
+/// ": needs 4 GiB memory, ...", of a node that cannot.
+std::string what_stands_against(const inventory& in, const pb::Vm& vm, node_id to) {
+  const std::array home{to.value()};
+  plan_options options;
+  if (is_good_on(vm, to)) options.homes = home;
+  const auto asks = make_request(in, vm.spec(), options);
+  std::vector<objection> against;
+  find_objections(asks, *in.find(to), &against);
+  pb::NodeReason said;
+  describe(asks, *in.find(to), against, said);
+  std::string out;
+  for (const auto& why : said.why())
+    out += (out.empty() ? ": " : "; ") + words::say(why, in.level, names_of(in));
+  return out;
 }
 
 /// Where a VM would go, and how. It changes nothing.
@@ -118,7 +136,8 @@ class move_planner {
     const auto nobody = !to                    ? std::string{"no other node can"}
                         : level_ < codes_level ? node_text(to.value()) + " can"
                                                : node_text(to.value()) + " cannot";
-    refuse(answer_, errc::unplaceable, nobody + " take VM " + quote(name()),
+    const auto why = to && level_ >= live_moves_level ? what_stands_against(in, vm_, to) : "";
+    refuse(answer_, errc::unplaceable, nobody + " take VM " + quote(name()) + why,
            "`vm explain " + name() + "` says what each node lacks");
     return {};
   }

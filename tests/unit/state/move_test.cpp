@@ -215,7 +215,8 @@ TEST_F(live_move, has_its_room_kept_on_the_target_as_a_cold_one_has) {
   ASSERT_EQ(code_of(move()), errc::ok);
   EXPECT_EQ(taken_on(1), 6 * GiB);
   EXPECT_EQ(taken_on(2), 7 * GiB);
-  EXPECT_EQ(move("to: 2", "other").message(), "node 2 cannot take VM 'other'");
+  EXPECT_EQ(move("to: 2", "other").message(),
+            "node 2 cannot take VM 'other': needs 3 GiB memory, 1 GiB of 8 GiB free");
   ASSERT_EQ(code_of(move("to: 2 cold: true")), errc::ok) << "the room is its own";
   f.observe("web", pb::PHASE_STOPPED);
   EXPECT_EQ(web().node(), 2U);
