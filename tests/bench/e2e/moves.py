@@ -162,6 +162,7 @@ def measure(plain: Cluster, options: argparse.Namespace) -> Report:
         for tls, move in moves.items():
             say(f"moves {'with' if tls else 'without'} TLS")
             rounds = [(move(), by_hand.move(tls)) for _ in range(options.rounds)]
+            say("; ".join(f"{a[0]:.2f} ({a[1]:.2f} still) / {b[0]:.2f} ({b[1]:.2f})" for a, b in rounds))
             for i, what in enumerate(("whole move", "standing still")):
                 ours_s, hand_s = (statistics.median(times[i] for times in side) for side in zip(*rounds))
                 figures.append((f"{what}, {options.mebibytes} MiB{', TLS' if tls else ''}: {ours_s:.2f} s / "
