@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Hosts are emptied, get their VMs back, and are removed."""
+import json
 import os
 import pathlib
 import shutil
@@ -39,7 +40,10 @@ class Drain(Case):
 
         away = self.nodes_of(cluster)["b"]
         cluster.ok("vm", "set", "b", "--node", str(away))
-        self.assertIn("not back on node 1: b", self.says(cluster, "node", "undrain", "1", "--back", code=6))
+        plan = cluster.ok("cluster", "plan", "--back", "1")["vms"]
+        self.assertEqual({vm["name"]: vm["fate"] for vm in plan}, {"a": "moves", "b": "stays"})
+        self.assertRegex(self.says(cluster, "node", "undrain", "1", "--back", code=6),
+                         r"(?s)will be restarted elsewhere: a \(it is a process.*not back on node 1: b")
         self.assertEqual(self.nodes_of(cluster), {"a": 1, "b": away})
 
         self.create_on_first(cluster, "old", "--disk", "1M", "--command", "sleep 1000")
@@ -48,7 +52,14 @@ class Drain(Case):
         self.assertIn("node 1 still runs a, and has the only copy of the deleted old",
                       self.says(cluster, "cluster", "remove", "1", "--yes"))
         self.assertIn(cluster[1].ok("vm", "show", "a")["node"], (2, 3))
-        self.assertNotIn("vm.lost_node", [e["kind"] for e in cluster[1].ok("event", "list")["events"]])
+
+        cluster[1].ok("vm", "set", "b", "--node", "any")
+        last = cluster.node(5 - away)
+        _, out, err = run("ctl", "--jsonl", "--connect", last.address, timeout=PATIENCE,
+                          stdin=json.dumps({"id": 1, "cmd": f"cluster remove {away}"}) + "\n")
+        self.assertIn("result", json.loads(out), err)
+        self.assertEqual(self.nodes_of(last), {"a": last.number, "b": last.number})
+        self.assertNotIn("vm.lost_node", [e["kind"] for e in last.ok("event", "list")["events"]])
 
     @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed")
     def test_a_guest_goes_on_through_a_drain_its_return_and_the_shutdown_of_its_host(self):
@@ -66,15 +77,18 @@ class Drain(Case):
         self.assertEqual(cluster.ok("vm", "show", "db")["cpu"],
                          {"wanted": "auto", "model": has["cpus"][0], "machine": has["machines"][0]})
 
-        def came_live_to():
+        def came_live_to(phase="running"):
             vm = cluster[1].ok("vm", "show", "db")
             self.assertEqual((vm["phase"], vm["last_move"]["outcome"], vm["last_move"]["to"]),
-                             ("running", "arrived", vm["node"]))
+                             (phase, "arrived", vm["node"]))
             return vm["node"]
 
+        cluster.ok("vm", "pause", "db")  # the copies of its disk leave all the same
         self.assertNotIn("restarted", self.says(cluster, "node", "drain", "1"))
-        self.assertIn(came_live_to(), (2, 3))
-        self.says(cluster, "node", "undrain", "1", "--back")
+        self.assertIn(came_live_to("paused"), (2, 3))
+        self.assertNotIn(1, [copy["node"] for copy in cluster.ok("vm", "show", "db")["disks"][0]["copies"]])
+        cluster.ok("vm", "resume", "db")
+        self.assertNotIn("restarted", self.says(cluster, "node", "undrain", "1", "--back"))
         self.assertEqual(came_live_to(), 1)
         cluster[0].process.terminate()
         self.assertEqual(cluster[0].process.wait(PATIENCE), 0)

@@ -294,7 +294,7 @@ class Machines(Moves):
         source, target = self.start("--memory", "160M", "--health", "agent", "--health-interval", "1")
         eventually("it is well", lambda: self.vm()["health"]["state"] == "well", SETTLED_SECONDS)
         well = self.vm()["health"]
-        self.in_guest("mkdir -p /sbin; ln -sf /bin/busybox /sbin/hwclock; date -s 2001-01-01")
+        self.in_guest("touch /tmp/kept; date -s 2001-01-01")
         self.assertTrue(self.arrives(target, "--verify")["verified"])
         eventually("its clock is set", lambda: abs(int(self.in_guest("date +%s")) - time.time()) < 3600)
         self.assertEqual(self.vm()["health"], well)
@@ -313,7 +313,7 @@ class Machines(Moves):
         self.arrives(3 - vm["node"])
         self.nodes.ok("vm", "resume", "web")
         self.is_up()
-        self.assertEqual((self.in_guest("ls /sbin/hwclock"), self.vm()["crashes"]), ("/sbin/hwclock\n", 0))
+        self.assertEqual((self.in_guest("ls /tmp/kept"), self.vm()["crashes"]), ("/tmp/kept\n", 0))
 
 
 if __name__ == "__main__":

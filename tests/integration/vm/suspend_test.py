@@ -9,6 +9,7 @@ import resource
 import shutil
 import signal
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -86,7 +87,9 @@ class Suspend(Case):
     def it_outlives_all_processes_of_its_node(self):
         qemu = self.vm("show")["pid"]
         self.nodes.ok("disk", "set", "db", "--size", "32M")  # from its next boot on
+        self.shell("date -s 2001-01-01 >/dev/null; echo set")
         suspended = self.vm("suspend")
+        noticeable = time.monotonic() + 3  # to a guest whose hardware clock has whole seconds
         self.assertEqual((suspended["phase"], suspended["saved_memory"]["step"]), ("suspended", "saved"))
         self.assertFalse(is_alive(qemu))
         self.assertIn("blixard_vm_local_suspended 1", fetch(self.host.metrics, "/metrics")[1])
@@ -94,7 +97,9 @@ class Suspend(Case):
         self.host.end()
         self.host.start()
         self.nodes.wait_ready()
+        eventually("it has stood still for long enough", lambda: time.monotonic() > noticeable)
         self.assertEqual(self.vm("resume")["phase"], "running")
+        eventually("it has set its clock", lambda: time.time() - int(self.shell("date +%s")) < 3600)
 
     def it_waits_for_a_host_that_shuts_down(self):
         self.vm("set", "--on-host-stop", "suspend")

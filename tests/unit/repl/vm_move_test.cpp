@@ -56,6 +56,9 @@ TEST_F(vm_move, says_how_it_goes_before_it_begins_and_holds_the_cluster_to_that)
       "web moves live from node 1 to node 2: its guest goes on; its disk (1G) is copied first");
   EXPECT_EQ(command(), R"(tenant: "default" name: "web" to: 2 only_live: true)");
   type("vm move web");
+  answer("move_plan { from: 1 to: 2 disk_bytes: 1024 why { code: COLD_ONE_COPY } }");
+  EXPECT_TRUE(last.note.ends_with("is copied first, and for that it is restarted here, too"));
+  type("vm move web");
   answer("move_plan { from: 1 to: 2 reason: 'it is a process' }");
   EXPECT_EQ(last.note,
             "web moves cold from node 1 to node 2, so it is shut down and started there: it is a "
