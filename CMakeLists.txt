@@ -108,7 +108,7 @@ function(blixard_together sources)
 endfunction()
 
 # With sanitizers, optimizing is most of what clang does. It pays for what the simulators run, and not for these.
-set(BLIXARD_SELDOM_RUN api backups cli client figures guard images network node repl shell vm)
+set(BLIXARD_SELDOM_RUN api backups cli client figures guard images imports network node repl shell vm)
 
 # blixard_library(NAME SOURCES a.cpp ... [TOGETHER "a.cpp b.cpp" ...] LINK lib ...): a static library blixard_NAME.
 function(blixard_library name)

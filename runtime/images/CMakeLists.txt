@@ -8,4 +8,6 @@ blixard_library(images
     "examine.cpp fetch.cpp files.cpp job_tasks.cpp jobs.cpp piece.cpp stock.cpp task_board.cpp
      unplaced.cpp"
     "boot_watch.cpp job_restore.cpp"
-  LINK blixard_backups blixard_own_tasks blixard_words blixard_vm blixard_client blixard_base blixard_messages blixard_proto OpenSSL::Crypto)
+    "foreign_disk.cpp job_import.cpp"
+  LINK blixard_backups blixard_imports blixard_own_tasks blixard_words blixard_vm blixard_client blixard_base blixard_messages blixard_proto OpenSSL::Crypto)
+target_link_libraries(blixard_images PRIVATE nlohmann_json::nlohmann_json)

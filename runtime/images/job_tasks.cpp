@@ -1,8 +1,11 @@
 // Jobs as tasks (task_board.hpp). A task is longer than the thread of its job:
 //
 //   image add FILE, backup restore    upload ─► job
+//   vm import                         upload ─► job
 //   image add URL, snapshot create              job
 //   backup create                               job ─► its client reads the files
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +20,7 @@ namespace {
 
 /// Of uploads whose tasks are remembered. More go on without one.
 constexpr std::size_t uploads_known_max = 256;
+constexpr std::uint64_t touch_every_bytes = 16 * limits::MiB;
 /// A client that stood still while its upload was cancelled must not just begin it again.
 constexpr std::chrono::milliseconds stop_is_kept = std::chrono::hours{1};
 
@@ -44,6 +48,7 @@ pb::Task task_of(const pb::JobStart& wanted) {
   }
   const auto& image = wanted.image();
   auto out = image_task(image.name(), image.tenant(), image.vm());
+  if (image.has_foreign()) out.set_kind(pb::Task::IMPORT);
   if (!image.url().empty()) out.set_source(pb::Task::FROM_URL);
   if (!image.path().empty()) out.set_source(pb::Task::FROM_NODE);
   return out;
@@ -77,6 +82,7 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece
     if (purpose.job() == 0 || piece.total() == 0 || uploads_.size() >= uploads_known_max)
       return write_piece(piece);
     auto what = image_task(purpose.name(), purpose.tenant(), purpose.vm());
+    if (purpose.foreign()) what.set_kind(pb::Task::IMPORT);
     what.mutable_progress()->set_step(pb::Task::UPLOADING);
     what.mutable_progress()->set_total(piece.total());
     known = uploads_.try_emplace(purpose.job()).first;
@@ -88,6 +94,9 @@ tl::expected<std::uint64_t, error> jobs::upload_for_task(const pb::Upload& piece
   if (auto stop = u.task.standing().stop) return tl::unexpected(std::move(*stop));
   if (piece.total() != 0) u.total = piece.total();
   if (u.files.size() < uploads_known_max) u.files.insert(piece.id());
+  // Those that are whole wait for the last, maybe for longer than files are kept untouched.
+  if (piece.offset() % touch_every_bytes < piece.data().size())
+    for (const auto id : u.files) ::utimensat(AT_FDCWD, path_of_upload(id).c_str(), nullptr, 0);
   auto there = write_piece(piece);
   if (there)
     u.task.progress(pb::Task::UPLOADING, *there, u.total);

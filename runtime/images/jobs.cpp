@@ -123,7 +123,7 @@ tl::expected<std::uint64_t, error> jobs::write_piece(const pb::Upload& piece) co
       return write_sparse(fd.get(), piece.offset(), piece.data());
     });
     // What cannot become an image is refused before all of it has come.
-    if (done && there == 0)
+    if (done && there == 0 && !piece.purpose().foreign())
       if (auto found = examine(path, "FILE"); !found) done = tl::unexpected(found.error());
     if (!done) {
       ::unlink(path.c_str());
@@ -303,6 +303,17 @@ tl::expected<pb::Image, error> jobs::import(job& j) const {
   image.set_name(what.name());
   image.set_passing(what.passing());
   image.set_tenant(what.tenant());
+  if (what.has_foreign()) {
+    const auto made = take_foreign(j, all, image);
+    for (const auto& one : all) ::unlink(one.path.c_str());
+    if (!made) return tl::unexpected(made.error());
+    checked placed;
+    for (int i = 0; const auto& path : *made) {
+      if (placed) placed = files_.place(path, image.files(i++).hash());
+      ::unlink(path.c_str());
+    }
+    return placed ? add(j, image) : tl::unexpected(placed.error());
+  }
   auto done = what.upload() != 0 ? checked{} : bring(j, all.front().path);
   for (const auto& one : all)
     if (done) done = take_in(j, one, *image.add_files());

@@ -56,7 +56,7 @@ std::string render_failure(const command_result& r, const invocation* inv) {
 
 std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
   if (r.each) return each_text(*r.each, inv.names());
-  if (!r.ok()) return {};
+  if (!r.ok() && !(r.answer && r.answer->has_import_report())) return {};
   if (r.disks) return disks_text(*r.disks, inv, columns);
   if (!r.answer) return r.text;
   const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);

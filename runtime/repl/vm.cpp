@@ -20,6 +20,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/top.hpp"
 #include "runtime/repl/vm_flags.hpp"
+#include "runtime/repl/vm_import.hpp"
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
 
@@ -259,6 +260,7 @@ namespace {
 std::vector<view> vm_views() {
   return {vm_top_view(),
           vm_figures_view(),
+          import_report_view(),
           {pb::Answer::kVmFieldNumber,
            [](const command_result& r, const invocation& inv, std::size_t) {
              if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
@@ -320,6 +322,7 @@ const noun& vm_noun() {
            command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
                         "take a deleted VM back from the trash, with its disks", "vm undelete db",
                         action::request, vm_undelete},
+           vm_import_command(),
            command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
                         action::request, vm_list, make_sorted_list},
            command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",

@@ -76,6 +76,9 @@ blixard_fuzz(units DECODER runtime/base/endpoint.cpp runtime/base/fault.cpp runt
 blixard_fuzz(http DECODER messages/http.cpp LINK blixard_messages RUNS 20000)
 blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/api/websocket.cpp
   LINK blixard_api nlohmann_json::nlohmann_json RUNS 3000)
+blixard_fuzz(descriptor DECODER runtime/imports/description.cpp runtime/imports/libvirt.cpp runtime/imports/ovf.cpp
+  runtime/imports/proxmox.cpp runtime/imports/text.cpp runtime/imports/vmx.cpp runtime/imports/xml.cpp
+  runtime/imports/disk_format.cpp runtime/imports/efi_loader.cpp runtime/imports/tar.cpp LINK blixard_imports RUNS 2000)
 blixard_fuzz(qmp DECODER runtime/guard/qmp.cpp LINK blixard_guard RUNS 3000)
 blixard_fuzz(dhcp DECODER runtime/network/dhcp.cpp LINK blixard_network RUNS 20000)
 blixard_fuzz(dhcp6 DECODER runtime/network/dhcp6.cpp LINK blixard_network RUNS 20000)

@@ -109,7 +109,7 @@ class Network(Case):
         self.assertIn("not encrypted: wg is not installed", shown[2]["network_reason"])
         ports = ("--publish", "8080:80", "--port", "8081:80")
         web = self.create(cluster, "web", "--node", "1", *ports)["address"]
-        db = self.create(cluster, "db")["address"]
+        db = self.create(cluster, "db", "--mac", "52:54:00:0a:0b:0c")["address"]
         other = self.create(cluster, "db", "--tenant", "shop", "--node", "3")["address"]
         self.assertEqual(len({web, db, other}), 3)
         for address in (web, db, other):
@@ -156,7 +156,8 @@ class Network(Case):
                                  "blixard guest\n")
 
         with self.subTest("on the hosts' own LAN"):
-            mac = self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0")["mac"]
+            mac = "00:50:56:0a:0b:0c"
+            self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0", "--mac", mac)
             self.lan_gives(mac, PREFIX + "99")
             eventually("it answers there", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"),
                        hosts.BOOT_SECONDS)

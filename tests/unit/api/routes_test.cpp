@@ -31,7 +31,7 @@ TEST(routes, every_command_has_one_but_for_the_words_of_the_shell) {
     std::ranges::replace(path, ' ', '/');
     if (!find_route(path)) without.push_back(c.name());
   }
-  EXPECT_THAT(without, ElementsAre("help", "watch", "timing", "source", "quit"));
+  EXPECT_THAT(without, ElementsAre("vm import", "help", "watch", "timing", "source", "quit"));
 }
 
 TEST(routes, each_argument_and_flag_has_a_member_of_its_own) {

@@ -1,0 +1,158 @@
+#include "runtime/images/foreign_disk.hpp"
+
+#include <unistd.h>
+
+#include <cstdint>
+#include <cstdio>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "runtime/base/system.hpp"
+#include "runtime/images/program.hpp"
+#include "runtime/imports/disk_format.hpp"
+#include "runtime/imports/shelf.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::images {
+namespace {
+
+/// As QEMU takes it, in the place of a file's name.
+using block_node = nlohmann::json;
+
+block_node node_of(const std::string& driver, const std::string& path) {
+  return {{"driver", driver}, {"file", {{"driver", "file"}, {"filename", path}}}};
+}
+
+std::string as_file_name(const block_node& node) {
+  return "json:" + node.dump(-1, ' ', false, block_node::error_handler_t::replace);
+}
+
+tl::unexpected<error> makes_no_disk(const std::string& why) {
+  return tl::unexpected(make_error(errc::invalid_argument, "these files make no disk: " + why));
+}
+
+class raw_maker {
+ public:
+  raw_maker(const std::vector<foreign_upload>& uploads, const std::string& target,
+            const std::function<bool()>& goes_on)
+      : uploads_(uploads), target_(target), goes_on_(goes_on) {}
+  ~raw_maker() {
+    for (const auto& path : written_) ::unlink(path.c_str());
+  }
+  raw_maker(const raw_maker&) = delete;
+  raw_maker& operator=(const raw_maker&) = delete;
+
+  /// The target has `all` bytes then.
+  checked put(const pb::ForeignExtent& extent, std::uint64_t at, std::uint64_t all) {
+    if (extent.layers().empty()) return {};
+    block_node below;  // null: there is nothing
+    for (int i = extent.layers_size(); i-- > 0;) {
+      auto node = open(extent.layers(i), std::move(below), i == 0 ? extent.bytes() : 0);
+      if (!node) return tl::unexpected(node.error());
+      below = std::move(*node);
+    }
+    const auto& top = uploads_[extent.layers(0).place()];
+    if (at == 0 && extent.layers(0).format() == "raw") {
+      const bool moved = std::rename(top.path.c_str(), target_.c_str()) == 0 &&
+                         ::truncate(target_.c_str(), static_cast<off_t>(all)) == 0;
+      return moved ? checked{} : tl::unexpected(system_error("cannot create " + target_));
+    }
+    auto window = node_of("raw", target_);
+    window["offset"] = at;
+    window["size"] = extent.bytes();
+    return run(top, {"qemu-img", "convert", "-n", "--target-is-zero", "-W", as_file_name(below),
+                     as_file_name(window)});
+  }
+
+ private:
+  /// `bytes`: that its disk is said to have; 0: any.
+  tl::expected<block_node, error> open(const pb::ForeignFile& layer, block_node below,
+                                       std::uint64_t bytes) {
+    if (layer.place() >= uploads_.size()) return makes_no_disk("one was not uploaded");
+    const auto& file = uploads_[layer.place()];
+    const auto& format = layer.format();
+    auto header = imports::header_of(
+        imports::open_stretch({.path = file.path, .bytes = size_of(file.path)}), format);
+    if (!header) {
+      header.error().message.insert(0, file.shown + " ");
+      return tl::unexpected(header.error());
+    }
+    if (bytes != 0 && bytes != header->bytes)
+      return makes_no_disk(file.shown + " has another size");
+    if (header->backing.empty() != below.is_null())
+      return makes_no_disk(file.shown + " is not based on what was uploaded");
+    auto node = node_of(format == "vhd" ? "vpc" : format, file.path);
+    if (format == "vhd") node["force_size_calc"] = "current_size";
+    if (format == "vmdk") {
+      const auto text = describe_vmdk(file.path, header->bytes);
+      if (!text) return tl::unexpected(text.error());
+      node = node_of(format, *text);
+    }
+    if (format == "qcow2" || format == "vmdk") node["backing"] = std::move(below);
+    return check(file, format, node).map([&] { return node; });
+  }
+
+  /// The file's own description is never read then. A part of a split disk has none.
+  tl::expected<std::string, error> describe_vmdk(const std::string& path, std::uint64_t bytes) {
+    const auto text =
+        "# Disk DescriptorFile\nversion=1\nCID=fffffffe\nparentCID=ffffffff\n"
+        "createType=\"twoGbMaxExtentSparse\"\nRW " +
+        std::to_string(bytes / imports::sector_bytes) + " SPARSE \"" +
+        std::string{imports::base_name(path)} + "\"\n";
+    written_.push_back(path + "-text");
+    return write_file(written_.back(), text, false).map([&] { return written_.back(); });
+  }
+
+  /// QEMU reads what a file that was cut short lacks as zeroes. A vhdx may have a log of its last
+  /// writes, which is carried out on our copy.
+  checked check(const foreign_upload& file, const std::string& format, const block_node& node) {
+    constexpr int only_wastes_space = 3;
+    if (format == "vhdx") return run(file, {"qemu-img", "check", "-r", "all", as_file_name(node)});
+    if (format != "qcow2" && format != "vmdk") return {};
+    return run(file, {"qemu-img", "check", as_file_name(node)}, only_wastes_space);
+  }
+
+  checked run(const foreign_upload& file, const std::vector<std::string>& argv, int harmless = 0) {
+    auto done = run_program(argv, goes_on_, harmless);
+    if (done || done.error().code != errc::internal) return done;
+    const auto& said = done.error().message;  // which begins with our paths
+    const auto colon = said.rfind(": ");
+    const auto why = colon == std::string::npos ? said : said.substr(colon + 2);
+    return tl::unexpected(make_error(
+        errc::invalid_argument, file.shown + " is incomplete or damaged: " + imports::as_utf8(why),
+        "copy or export it again"));
+  }
+
+  const std::vector<foreign_upload>& uploads_;
+  const std::string& target_;
+  const std::function<bool()>& goes_on_;
+  std::vector<std::string> written_;
+};
+
+}  // namespace
+
+checked make_raw(const pb::ForeignDisk& disk, const std::vector<foreign_upload>& uploads,
+                 const std::string& target, const std::function<bool()>& goes_on) {
+  if (disk.extents().empty() ||
+      static_cast<std::size_t>(disk.extents_size()) > imports::files_max + 1)
+    return makes_no_disk("it has no parts, or too many");
+  std::uint64_t all = 0;
+  for (const auto& extent : disk.extents()) {
+    if (extent.bytes() == 0 || extent.bytes() % imports::sector_bytes != 0 ||
+        extent.bytes() > imports::disk_max_bytes - all ||
+        static_cast<std::size_t>(extent.layers_size()) > imports::layers_max)
+      return makes_no_disk("a part has no usable size, or too many layers");
+    all += extent.bytes();
+  }
+  const auto folder = target.substr(0, target.rfind('/'));
+  auto done = can_take(folder, "a disk", all, 0).and_then([&] { return make_empty(target, all); });
+  raw_maker maker{uploads, target, goes_on};
+  std::uint64_t at = 0;
+  for (const auto& extent : disk.extents()) {
+    if (done) done = maker.put(extent, at, all);
+    at += extent.bytes();
+  }
+  return done;
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,258 @@
+// The node's part of `vm import`: uploads become the files of an image that passes.
+//
+//   compare hashes ─► raw disks ─► which has the system? ─► the firmware's disk ─► hash them
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <mutex>
+#include <utility>
+
+#include "messages/firmware.hpp"
+#include "runtime/base/system.hpp"
+#include "runtime/guard/tpm_slots.hpp"
+#include "runtime/images/foreign_disk.hpp"
+#include "runtime/images/jobs.hpp"
+#include "runtime/imports/description.hpp"
+#include "runtime/imports/disk_format.hpp"
+#include "runtime/imports/efi_loader.hpp"
+#include "runtime/imports/shelf.hpp"
+#include "runtime/imports/swtpm_state.hpp"
+#include "runtime/vm/firmware.hpp"
+#include "runtime/vm/uefi_variables.hpp"
+
+namespace blixard::images {
+namespace {
+
+imports::readable read_raw(const std::string& path) {
+  return imports::open_stretch({.path = path, .bytes = size_of(path)});
+}
+
+pb::Firmware needs_of(const std::string& path) {
+  return vm::firmware_of(vm::head_of_disk(path, "raw"));
+}
+
+using progress_of_step = std::function<progress_fn(pb::Task::Step, std::uint64_t total)>;
+
+class foreign_vm {
+ public:
+  /// `stem`: what the paths of its files begin with.
+  foreign_vm(const pb::ImageImport& wanted, std::vector<foreign_upload> uploads, std::string stem,
+             progress_of_step progress)
+      : wanted_(wanted),
+        uploads_(std::move(uploads)),
+        stem_(std::move(stem)),
+        progress_(std::move(progress)) {}
+
+  /// `hash`: that it must have; empty: any.
+  checked compare(std::size_t place, const std::string& hash);
+  checked make_disks();
+  checked make_firmware_disk();
+  checked name_files(pb::Image& image);
+
+  /// That it has made, the VM's own disk first; whole or not.
+  [[nodiscard]] const std::vector<std::string>& files() const noexcept { return files_; }
+  [[nodiscard]] const std::vector<std::string>& notes() const noexcept { return notes_; }
+
+ private:
+  progress_fn progress_of(pb::Task::Step step, std::uint64_t total);
+  checked convert(const pb::ForeignDisk& disk, const std::string& path);
+  /// What `take` finds in a disk that is not kept.
+  tl::expected<std::string, error> look_into(const pb::ForeignDisk& disk,
+                                             std::string (*take)(const imports::readable&));
+  [[nodiscard]] bool has_uefi() const;
+  [[nodiscard]] bool starts(const std::string& path) const;
+  tl::expected<std::string, error> variables();
+
+  const pb::ImageImport& wanted_;
+  const std::vector<foreign_upload> uploads_;
+  const std::string stem_;
+  const progress_of_step progress_;
+  std::vector<std::string> files_;
+  std::vector<std::string> notes_;
+  std::chrono::steady_clock::time_point touched_ = std::chrono::steady_clock::now();
+};
+
+/// One disk may take hours, and files that nobody touches for one are tidied away.
+progress_fn foreign_vm::progress_of(pb::Task::Step step, std::uint64_t total) {
+  return [this, tell = progress_(step, total)](std::uint64_t done) {
+    if (const auto now = std::chrono::steady_clock::now();
+        now - touched_ > std::chrono::minutes{1}) {
+      touched_ = now;
+      for (const auto& file : uploads_) ::utimensat(AT_FDCWD, file.path.c_str(), nullptr, 0);
+      for (const auto& path : files_) ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0);
+    }
+    return tell(done);
+  };
+}
+
+checked foreign_vm::compare(std::size_t place, const std::string& hash) {
+  const auto& file = uploads_[place];
+  const auto size = size_of(file.path);
+  if (size == 0)
+    return tl::unexpected(make_error(errc::not_found, "no data was received from " + file.shown));
+  if (hash.empty()) return {};
+  const auto progress = progress_of(pb::Task::CHECKING, size);
+  const auto found = hash.size() > sha256::bytes ? hash_file(file.path, progress, sha512{})
+                                                 : hash_file(file.path, progress);
+  if (!found) return tl::unexpected(found.error());
+  if (*found == hash) return {};
+  return tl::unexpected(make_error(errc::conflict,
+                                   file.shown + " does not have the checksum of its manifest",
+                                   "it is damaged, or was changed: copy or download it again"));
+}
+
+checked foreign_vm::convert(const pb::ForeignDisk& disk, const std::string& path) {
+  const auto progress =
+      progress_of(pb::Task::COPYING, 0);  // how much is not empty shows at the end
+  return make_raw(disk, uploads_, path, [&] { return progress(space_of(path)); });
+}
+
+bool foreign_vm::has_uefi() const {
+  const auto said = wanted_.starts_by();
+  return said == pb::FIRMWARE_UNKNOWN ? needs_of(files_.front()) == pb::FIRMWARE_UEFI
+                                      : said != pb::FIRMWARE_BIOS;
+}
+
+bool foreign_vm::starts(const std::string& path) const {
+  const auto needs = needs_of(path);
+  if (needs == pb::FIRMWARE_NONE) return false;
+  if (wanted_.starts_by() == pb::FIRMWARE_UNKNOWN) return true;
+  return needs != (has_uefi() ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
+}
+
+/// A VM starts from its own disk. Exports do not say which one that was.
+checked foreign_vm::make_disks() {
+  for (const auto& disk : wanted_.foreign().disks()) {
+    files_.push_back(stem_ + "-raw" + std::to_string(files_.size()));
+    if (auto made = convert(disk, files_.back()); !made) return made;
+  }
+  const auto system = std::ranges::find_if(files_, [&](const auto& path) { return starts(path); });
+  if (system == files_.end()) {
+    const auto needs = needs_of(files_.front());
+    notes_.push_back(needs == pb::FIRMWARE_NONE ? "none of its disks has a system that could start"
+                     : needs == pb::FIRMWARE_UEFI
+                         ? "its system needs UEFI: `vm set " + wanted_.vm() + " --firmware uefi`"
+                         : "its system needs a BIOS: `vm set " + wanted_.vm() +
+                               " --firmware bios`");
+  } else if (system != files_.begin()) {
+    notes_.push_back("its system is on disk " + std::to_string(system - files_.begin() + 1) +
+                     ", which changes places with the first");
+    std::iter_swap(files_.begin(), system);
+  }
+  return {};
+}
+
+tl::expected<std::string, error> foreign_vm::look_into(
+    const pb::ForeignDisk& disk, std::string (*take)(const imports::readable&)) {
+  const auto path = stem_ + "-part";
+  auto out = convert(disk, path).map([&] { return take(read_raw(path)); });
+  ::unlink(path.c_str());
+  return out;
+}
+
+/// Its own, or new ones. The loader gets an entry in both: OVMF's own entries for disks name the
+/// places that these had in the former machine.
+tl::expected<std::string, error> foreign_vm::variables() {
+  vm::uefi_variables out;
+  bool are_own = false;
+  if (wanted_.foreign().has_variables()) {
+    const auto flash = look_into(wanted_.foreign().variables(), [](const imports::readable& disk) {
+      return disk.read(0, vm::uefi_flash_bytes);
+    });
+    if (!flash) return flash;
+    auto own = vm::uefi_variables::read(*flash);
+    are_own = own.has_value();
+    if (are_own) out = std::move(*own);
+    if (!are_own) notes_.push_back("it gets new UEFI variables: " + own.error().message);
+  }
+  const auto loader = imports::find_loader(read_raw(files_.front()));
+  const auto has_entry =
+      loader && std::ranges::any_of(out.all(), [&](const vm::uefi_variable& v) {
+        return v.name.starts_with(u"Boot") && v.value.find(loader->id) != std::string::npos;
+      });
+  if (loader && !loader->title.empty() && !has_entry) {
+    out.add_boot_entry({loader->number, loader->first_block, loader->blocks, loader->id},
+                       loader->path, loader->title);
+    notes_.push_back("it boots " + loader->path);
+  }
+  if (!loader && !are_own && starts(files_.front()))
+    notes_.emplace_back("no known loader is on its EFI partition: choose one on its screen");
+  return out.bytes();
+}
+
+checked foreign_vm::make_firmware_disk() {
+  std::string bytes;
+  if (has_uefi()) {
+    auto flash = variables();
+    if (!flash) return tl::unexpected(flash.error());
+    bytes = std::move(*flash);
+  }
+  if (wanted_.foreign().has_tpm()) {
+    const auto state = look_into(wanted_.foreign().tpm(), imports::swtpm_state_in);
+    if (!state) return tl::unexpected(state.error());
+    if (state->empty() || state->size() > vm::tpm_state_max_bytes)
+      return tl::unexpected(make_error(errc::invalid_argument,
+                                       "the state of its TPM cannot be read",
+                                       "--no-tpm imports it without one"));
+    bytes.resize(vm::tpm_area_at);
+    bytes += vm::tpm_area_of(*state);
+  }
+  if (bytes.empty()) return {};
+  files_.push_back(stem_ + "-firmware");
+  return write_file(files_.back(), bytes, false);
+}
+
+/// Raw, whatever their guest has written at their beginning.
+checked foreign_vm::name_files(pb::Image& image) {
+  const auto& disks = wanted_.foreign().disks();
+  for (const auto& path : files_) {
+    const auto size = size_of(path);
+    const auto hash = hash_file(path, progress_of(pb::Task::CHECKING, size));
+    if (!hash) return tl::unexpected(hash.error());
+    const int place = image.files_size();
+    auto& file = *image.add_files();
+    file.set_hash(*hash);
+    file.set_bytes(size);
+    file.set_disk_bytes(size);
+    file.set_format("raw");
+    if (place != 0)
+      file.set_disk(place < disks.size() ? disks[place].name() : std::string{firmware_disk_name});
+  }
+  image.set_firmware(needs_of(files_.front()));
+  return {};
+}
+
+}  // namespace
+
+tl::expected<std::vector<std::string>, error> jobs::take_foreign(
+    job& j, const std::vector<coming_file>& uploads, pb::Image& image) const {
+  const auto& wanted = j.wanted.image();
+  const auto disks = static_cast<std::size_t>(wanted.foreign().disks_size());
+  if (wanted.upload() == 0 || disks == 0 || disks > imports::disks_max ||
+      uploads.size() > imports::files_max)
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "an import has no disks, or too many"));
+  std::vector<foreign_upload> files;
+  files.reserve(uploads.size());
+  for (const auto& one : uploads) files.push_back({one.path, one.shown});
+  foreign_vm made{
+      wanted, std::move(files), uploads.front().path,
+      [&](pb::Task::Step step, std::uint64_t total) { return progress_of(j, step, total); }};
+  checked done;
+  for (std::size_t i = 0; done && i < uploads.size(); ++i) done = made.compare(i, uploads[i].hash);
+  done = done.and_then([&] { return made.make_disks(); })
+             .and_then([&] { return made.make_firmware_disk(); })
+             .and_then([&] { return made.name_files(image); });
+  if (!done) {
+    for (const auto& path : made.files()) ::unlink(path.c_str());
+    return tl::unexpected(done.error());
+  }
+  const std::scoped_lock lock{j.mutex};
+  for (const auto& note : made.notes()) j.shown.add_notes(note);
+  return made.files();
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,54 @@
+// How the pure readers of disks and archives get at a file, and at the numbers in it.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+namespace blixard::imports {
+
+inline constexpr std::uint64_t sector_bytes = 512;
+
+[[nodiscard]] constexpr std::uint64_t whole_sectors(std::uint64_t bytes) noexcept {
+  return (bytes + sector_bytes - 1) / sector_bytes * sector_bytes;
+}
+
+struct readable {
+  std::uint64_t size = 0;
+  /// Fewer bytes, or none, at its end and where it cannot be read.
+  std::function<std::string(std::uint64_t at, std::size_t bytes)> read;
+};
+
+/// Refers to `bytes`.
+[[nodiscard]] inline readable in_memory(std::string_view bytes) {
+  return {bytes.size(), [bytes](std::uint64_t at, std::size_t size) {
+            return at < bytes.size() ? std::string{bytes.substr(at, size)} : std::string{};
+          }};
+}
+
+// What is beyond the end is empty, or 0.
+[[nodiscard]] constexpr std::string_view part_of(std::string_view bytes, std::uint64_t at,
+                                                 std::uint64_t size) noexcept {
+  return at < bytes.size() ? bytes.substr(at, size) : std::string_view{};
+}
+[[nodiscard]] constexpr bool has_at(std::string_view bytes, std::uint64_t at,
+                                    std::string_view what) noexcept {
+  return part_of(bytes, at, what.size()) == what;
+}
+[[nodiscard]] constexpr std::uint64_t big(std::string_view bytes, std::uint64_t at,
+                                          std::size_t size) noexcept {
+  std::uint64_t out = 0;
+  for (const char c : part_of(bytes, at, size)) out = out << 8U | static_cast<unsigned char>(c);
+  return out;
+}
+[[nodiscard]] constexpr std::uint64_t little(std::string_view bytes, std::uint64_t at,
+                                             std::size_t size) noexcept {
+  const auto part = part_of(bytes, at, size);
+  std::uint64_t out = 0;
+  for (auto i = part.size(); i-- > 0;) out = out << 8U | static_cast<unsigned char>(part[i]);
+  return out;
+}
+
+}  // namespace blixard::imports

@@ -1,0 +1,147 @@
+#include "runtime/imports/description.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/machine_ids.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+constexpr std::size_t sentence_max_bytes = 600;
+
+enum class syntax : std::uint8_t { none, xml, vmx, proxmox };
+
+syntax syntax_of(std::string_view text) {
+  if (trimmed(text).starts_with('<'))
+    return contains(text, "Envelope") || contains(text, "<domain") ? syntax::xml : syntax::none;
+  for (const auto line : split(text, '\n')) {
+    const auto end = line.find_first_of("=:");
+    if (end == std::string_view::npos) continue;
+    const auto key = lower(trimmed(line.substr(0, end)));
+    if (line[end] == '=' && is_one_of(key, "config.version virtualhw.version encryption.keysafe"))
+      return syntax::vmx;
+    if (line[end] == ':' && is_one_of(without_number(key), "ostype smbios scsi virtio sata ide"))
+      return syntax::proxmox;
+  }
+  return syntax::none;
+}
+
+void add_remark(description& to, remark one) {
+  if (to.remarks.size() == remarks_max)
+    to.remarks.back() = {true, "more", "", "too much to be listed"};
+  else
+    to.remarks.push_back(std::move(one));
+}
+
+/// However many can be accepted, none that cannot is forgotten.
+void add_problem(description& to, std::string_view message, std::string_view hint,
+                 bool is_acceptable) {
+  if (to.problems.size() == remarks_max)
+    to.problems.back() = {"there are more problems", "",
+                          is_acceptable && to.problems.back().is_acceptable};
+  else
+    to.problems.push_back(
+        {as_utf8(message, sentence_max_bytes), as_utf8(hint, sentence_max_bytes), is_acceptable});
+}
+
+tl::expected<description, error> within_limits(description d) {
+  if (d.disks.size() > disks_max)
+    return tl::unexpected(make_error(errc::unsupported, "has " + std::to_string(d.disks.size()) +
+                                                            " disks, and an import takes " +
+                                                            std::to_string(disks_max)));
+  for (; d.cards.size() > cards_max; d.cards.pop_back())
+    d.lose("network card", d.cards.back().network, "a VM has 8 at most");
+  if (d.disks.empty()) d.stop("it has no disk", "`help vm create` says how a VM starts from a CD");
+  constexpr std::size_t notes_max_bytes = 900;  // a label has 1 KiB
+  d.name = as_utf8(trimmed(d.name));
+  d.notes = as_utf8(trimmed(d.notes), notes_max_bytes);
+  return d;
+}
+
+}  // namespace
+
+void description::translate(std::string_view what, std::string_view was, std::string_view becomes) {
+  add_remark(*this, {false, as_utf8(what), as_utf8(trimmed(was)), as_utf8(becomes)});
+}
+
+void description::lose(std::string_view what, std::string_view was, std::string_view why) {
+  add_remark(*this, {true, as_utf8(what), as_utf8(trimmed(was)), as_utf8(why)});
+}
+
+void description::stop(std::string_view message, std::string_view hint) {
+  add_problem(*this, message, hint, false);
+}
+
+void description::warn(std::string_view message, std::string_view hint) {
+  add_problem(*this, message, hint, true);
+}
+
+void description::need_x86(std::string_view architecture) {
+  if (!architecture.empty() && !is_one_of(architecture, "x86_64 i686"))
+    stop("its processor is " + as_utf8(architecture) + ", and VMs here have x86_64", "");
+}
+
+void description::lose_cd(std::string_view was) {
+  lose("CD drive", was, "see --cdrom in `help vm set`");
+}
+
+void description::lose_device_of_host(std::string_view was) {
+  lose("device of its host", was, "see --device in `help vm set`");
+  warn("a device of its host stays behind: " + as_utf8(trimmed(was)),
+       "a licence or a program may depend on it");
+}
+
+std::uint64_t description::number(std::string_view key, std::string_view text, std::uint64_t unit) {
+  const auto value = amount(text, unit);
+  if (!value)
+    stop(std::string{key} + " is '" + as_utf8(trimmed(text)) + "', which is no usable number",
+         "correct the descriptor");
+  return value.value_or(0);
+}
+
+void description::add_card(std::string_view mac, std::string_view model, std::string_view network) {
+  mac = trimmed(mac);
+  cards.push_back({mac_in(mac), as_utf8(trimmed(model)), as_utf8(trimmed(network))});
+  if (!mac.empty() && cards.back().mac.empty())
+    stop("'" + as_utf8(mac) + "' is not a MAC address", "correct the descriptor");
+}
+
+void description::set_uuid(std::string_view text) {
+  text = trimmed(text);
+  uuid = uuid_in(text);
+  if (!text.empty() && uuid.empty())
+    stop("'" + as_utf8(text) + "' is not a UUID", "correct the descriptor");
+}
+
+void description::set_vmware_uuid(std::string_view text, std::uint64_t hardware_version) {
+  constexpr std::uint64_t reads_backwards_from = 13;
+  set_uuid(text);
+  if (uuid.empty() || hardware_version < reads_backwards_from) return;
+  for (const auto& [first, end] : {std::pair{0, 4}, std::pair{4, 6}, std::pair{6, 8}})
+    std::reverse(uuid.begin() + first, uuid.begin() + end);
+}
+
+bool is_descriptor(std::string_view bytes) { return syntax_of(decoded(bytes)) != syntax::none; }
+
+tl::expected<description, error> describe(std::string_view bytes) {
+  if (bytes.size() > descriptor_max_bytes)
+    return tl::unexpected(make_error(errc::invalid_argument, "is too large for a descriptor"));
+  const auto text = decoded(bytes);
+  switch (syntax_of(text)) {
+    case syntax::xml:
+      return read_xml(text).and_then(within_limits);
+    case syntax::vmx:
+      return within_limits(read_vmx(text));
+    case syntax::proxmox:
+      return read_proxmox(text).and_then(within_limits);
+    case syntax::none:
+      break;
+  }
+  return tl::unexpected(make_error(errc::invalid_argument, "describes no VM",
+                                   "give an .ova, .ovf or .vmx, Proxmox's .conf, libvirt's XML, "
+                                   "or a disk"));
+}
+
+}  // namespace blixard::imports

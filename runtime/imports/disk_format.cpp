@@ -1,0 +1,244 @@
+#include "runtime/imports/disk_format.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+using namespace std::string_view_literals;
+using header_or_error = tl::expected<disk_header, error>;
+
+constexpr std::size_t head_bytes = 64 * 1024;
+
+tl::unexpected<error> unusable(std::string why, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::unsupported, std::move(why), std::move(hint)));
+}
+tl::unexpected<error> damaged() {
+  return tl::unexpected(
+      make_error(errc::invalid_argument, "is incomplete or damaged", "copy or export it again"));
+}
+tl::unexpected<error> only_changes() {
+  return unusable("has only the changes since a snapshot",
+                  "delete the VM's snapshots where it comes from, which merges them, or export it");
+}
+tl::unexpected<error> encrypted() {
+  return unusable("is encrypted", "decrypt it where it comes from");
+}
+
+std::string tail_of(const readable& file) {
+  return file.read(file.size - std::min(file.size, sector_bytes), sector_bytes);
+}
+
+header_or_error of_qcow2(const readable& file, std::string_view head) {
+  constexpr std::uint64_t external_data = 4;
+  constexpr std::uint64_t backing_format = 0xE2792ACA;
+  constexpr std::uint64_t name_max_bytes = 1023;
+  const auto version = big(head, 4, 4);
+  if (version != 2 && version != 3) return unusable("is of an unknown version of qcow");
+  if (big(head, 32, 4) != 0) return encrypted();
+  if (version == 3 && (big(head, 72, 8) & external_data) != 0)
+    return unusable("has its data in another file", "`qemu-img convert` makes one file of both");
+  // QEMU takes one that ends before its first table for an empty disk.
+  const auto table_bytes = big(head, 36, 4) * 8;
+  if (table_bytes > file.size || big(head, 40, 8) > file.size - table_bytes) return damaged();
+  disk_header out{.bytes = big(head, 24, 8), .snapshots = big(head, 60, 4)};
+  if (const auto at = big(head, 8, 8), size = big(head, 16, 4); at != 0 && size != 0) {
+    if (size > name_max_bytes) return damaged();
+    out.backing = file.read(at, size);
+    if (out.backing.size() != size) return damaged();
+  }
+  for (std::uint64_t at = version == 2 ? 72 : big(head, 100, 4); big(head, at, 4) != 0;) {
+    const auto size = big(head, at + 4, 4);
+    if (big(head, at, 4) == backing_format) out.backing_format = part_of(head, at + 8, size);
+    at += 8 + (size + 7) / 8 * 8;
+  }
+  return out;
+}
+
+/// Of the text that describes a vmdk, in a file of its own or behind the header.
+tl::expected<void, error> stands_alone(std::string_view text) {
+  for (const auto line : split(text, '\n')) {
+    const auto equals = line.find('=');
+    if (equals == line.npos) continue;
+    const auto key = lower(trimmed(line.substr(0, equals)));
+    const auto value = lower(unquoted(line.substr(equals + 1)));
+    if ((key == "parentcid" && value != "ffffffff") ||
+        (key == "parentfilenamehint" && !value.empty()))
+      return only_changes();
+    if (key.starts_with("encryption.")) return encrypted();
+  }
+  return {};
+}
+
+header_or_error of_vmdk(const readable& file, std::string_view head) {
+  if (!has_at(head, 0, "KDMV")) return only_changes();  // as ESXi keeps them
+  const auto sectors = little(head, 12, 8);
+  // Without a size of its own it stands for the files that its text names.
+  if (sectors == 0) return unusable("names other files instead of having data");
+  if (sectors > disk_max_bytes / sector_bytes) return damaged();
+  if (const auto at = little(head, 28, 8); at != 0) {
+    const auto size = std::min(little(head, 36, 8), head_bytes / sector_bytes) * sector_bytes;
+    const auto text = file.read(at * sector_bytes, size);
+    if (auto alone = stands_alone(std::string_view{text}.substr(0, text.find('\0'))); !alone)
+      return tl::unexpected(alone.error());
+  }
+  // One that was written as a stream has its real header last but one.
+  if (little(head, 56, 8) == UINT64_MAX &&
+      !has_at(file.read(file.size - 2 * sector_bytes, 4), 0, "KDMV"))
+    return damaged();
+  return disk_header{.bytes = sectors * sector_bytes};
+}
+
+/// Its tables name their entries by GUIDs, whose first four bytes tell them apart.
+header_or_error of_vhdx(const readable& file) {
+  constexpr std::uint64_t regions_at = 0x30000;
+  constexpr std::uint64_t entry_bytes = 32;
+  const auto entry = [](std::string_view table, std::uint64_t count, std::uint64_t id) {
+    for (std::uint64_t at = 0; at < std::min<std::uint64_t>(count * entry_bytes, table.size());
+         at += entry_bytes)
+      if (little(table, at, 4) == id) return part_of(table, at, entry_bytes);
+    return std::string_view{};
+  };
+  const auto regions = file.read(regions_at, head_bytes);
+  const auto begin =
+      little(entry(part_of(regions, 16, head_bytes), little(regions, 8, 4), 0x8B7CA206), 16, 8);
+  const auto items = file.read(begin, head_bytes);
+  if (!has_at(regions, 0, "regi") || !has_at(items, 0, "metadata")) return damaged();
+  const auto item = [&](std::uint64_t id) {
+    const auto found = entry(part_of(items, 32, head_bytes), little(items, 10, 2), id);
+    return found.empty() ? std::string{} : file.read(begin + little(found, 16, 4), 8);
+  };
+  constexpr std::uint64_t has_parent = 2;
+  if ((little(item(0xCAA16737), 4, 4) & has_parent) != 0) return only_changes();
+  if (little(item(0x8141BF1D), 0, 4) != sector_bytes)
+    return unusable("has sectors of 4,096 bytes, and disks here have those of 512");
+  return disk_header{.bytes = little(item(0x2FA54224), 0, 8)};
+}
+
+header_or_error of_vhd(const readable& file, std::string_view head) {
+  constexpr std::uint64_t fixed = 2;
+  constexpr std::uint64_t dynamic = 3;
+  const auto footer = tail_of(file);
+  if (!has_at(footer, 0, "conectix")) return damaged();
+  const disk_header out{.bytes = big(footer, 48, 8), .is_plain = big(footer, 60, 4) == fixed};
+  if (out.is_plain) return out.bytes < file.size ? header_or_error{out} : damaged();
+  // QEMU would read what is in the parent as zeroes.
+  if (big(footer, 60, 4) != dynamic || big(head, 60, 4) != dynamic) return only_changes();
+  return out;
+}
+
+header_or_error of_vdi(const readable& file, std::string_view head) {
+  if (const auto type = little(head, 0x4C, 4); type != 1 && type != 2) return only_changes();
+  const auto data_bytes = little(head, 0x178, 4) * little(head, 0x184, 4);
+  if (data_bytes > file.size || little(head, 0x158, 4) > file.size - data_bytes) return damaged();
+  return disk_header{.bytes = little(head, 0x170, 8)};
+}
+
+header_or_error of_any(const readable& file, std::string_view format) {
+  if (format == "raw") return disk_header{.bytes = file.size, .is_plain = true};
+  if (!is_one_of(format, "qcow2 vmdk vhdx vhd vdi"))
+    return unusable("has the format '" + as_utf8(format) + "'",
+                    "`qemu-img convert` makes qcow2 of it");
+  // A fixed vhd begins with whatever its guest has written.
+  if (format != "vhd" && format_of(file) != format)
+    return unusable("is not the " + std::string{format} + " that it is said to be");
+  const auto head = file.read(0, head_bytes);
+  if (format == "qcow2") return of_qcow2(file, head);
+  if (format == "vmdk") return of_vmdk(file, head);
+  if (format == "vhdx") return of_vhdx(file);
+  return format == "vhd" ? of_vhd(file, head) : of_vdi(file, head);
+}
+
+/// RW 4192256 SPARSE "a-s001.vmdk", RW 8388608 FLAT "a-flat.vmdk" 0, RW 2048 ZERO
+tl::expected<vmdk_extent, error> extent_in(std::string_view line) {
+  const auto quote = std::min(line.find('"'), line.size());
+  const auto words = split(line.substr(0, quote), ' ');
+  if (words.size() != 3) return damaged();
+  if (is_one_of(words[2], "VMFSSPARSE SESPARSE")) return only_changes();
+  if (!is_one_of(words[2], "FLAT VMFS SPARSE ZERO"))
+    return unusable("stands for a device of its host", "clone it into a file where it comes from");
+  const auto behind = trimmed(line.substr(line.rfind('"') + 1));
+  const auto bytes = amount(words[1], sector_bytes).value_or(0);
+  const auto offset = quote == line.size() || behind.empty() ? 0 : amount(behind, sector_bytes);
+  const vmdk_extent out{.bytes = bytes,
+                        .file = std::string{unquoted(line.substr(quote))},
+                        .is_sparse = words[2] == "SPARSE",
+                        .offset = offset.value_or(0)};
+  if (bytes == 0 || bytes > disk_max_bytes || !offset || out.file.empty() != (words[2] == "ZERO"))
+    return damaged();
+  return out;
+}
+
+}  // namespace
+
+std::string_view format_of(const readable& file) {
+  const auto head = file.read(0, sector_bytes);
+  if (has_at(head, 0, "QFI\xfb")) return "qcow2";
+  if (has_at(head, 0, "KDMV") || has_at(head, 0, "COWD")) return "vmdk";
+  if (has_at(head, 0, "vhdxfile")) return "vhdx";
+  if (has_at(head, 0x40, "\x7f\x10\xda\xbe")) return "vdi";
+  return has_at(head, 0, "conectix") || has_at(tail_of(file), 0, "conectix") ? "vhd" : "raw";
+}
+
+tl::expected<void, error> may_be_raw(const readable& file) {
+  struct other {
+    std::string_view begin;
+    const char* is;
+    const char* hint;
+  };
+  constexpr const char* unpack = "unpack it first; of an OVA, import the folder then";
+  constexpr std::array others{
+      other{"\x1f\x8b", "is compressed with gzip", unpack},
+      other{"\xfd\x37zXZ", "is compressed with xz", unpack},
+      other{"\x28\xb5\x2f\xfd", "is compressed with zstd", unpack},
+      other{"BZh", "is compressed with bzip2", unpack},
+      other{"\x89LZO", "is compressed with lzop", unpack},
+      other{"PK\x03\x04", "is a zip archive", unpack},
+      other{"7z\xbc\xaf", "is a 7-Zip archive", unpack},
+      other{"VMA\0"sv, "is a backup of Proxmox", "`vma extract` makes a folder of it"},
+      other{"QED\0"sv, "is a QED disk", "`qemu-img convert` makes qcow2 of it"},
+      other{"Withou", "is a disk of Parallels", "`qemu-img convert` makes qcow2 of it"}};
+  const auto head = file.read(0, head_bytes);
+  for (const auto& one : others)
+    if (head.starts_with(one.begin)) return unusable(one.is, one.hint);
+  if (has_at(head, 0, "\xbe\xba\xfe\xca")) return only_changes();  // ESXi's SEsparse
+  if (has_at(head, 32769, "CD001"))
+    return unusable("is a CD", "see `help image add`, and --cdrom in `help vm create`");
+  if (file.size % sector_bytes == 0 && contains(head, "\0"sv)) return {};
+  return unusable("is neither a disk nor a descriptor of a VM",
+                  "give an .ova, .ovf or .vmx, Proxmox's .conf, libvirt's XML, or a disk");
+}
+
+tl::expected<disk_header, error> header_of(const readable& file, std::string_view format) {
+  auto out = of_any(file, format);
+  if (!out) return out;
+  if (out->bytes == 0 || out->bytes > disk_max_bytes) return damaged();
+  out->bytes = whole_sectors(out->bytes);
+  return out;
+}
+
+bool is_vmdk_text(const readable& file) {
+  return file.size <= head_bytes && format_of(file) == "raw" &&
+         contains(lower(decoded(file.read(0, head_bytes))), "createtype");
+}
+
+tl::expected<std::vector<vmdk_extent>, error> extents_of(const readable& file) {
+  const auto text = decoded(file.read(0, head_bytes));
+  if (auto alone = stands_alone(text); !alone) return tl::unexpected(alone.error());
+  std::vector<vmdk_extent> out;
+  for (const auto line : split(text, '\n')) {
+    if (!is_one_of(line.substr(0, line.find(' ')), "RW RDONLY NOACCESS")) continue;
+    auto one = extent_in(line);
+    if (!one) return tl::unexpected(one.error());
+    out.push_back(std::move(*one));
+  }
+  if (out.empty()) return damaged();
+  if (out.size() > files_max) return unusable("is split into more than 512 files");
+  return out;
+}
+
+}  // namespace blixard::imports

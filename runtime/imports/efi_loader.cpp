@@ -1,0 +1,175 @@
+#include "runtime/imports/efi_loader.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+using namespace std::string_view_literals;
+
+constexpr std::size_t folder_max_bytes = 256 * 1024;
+constexpr std::size_t systems_max = 32;
+constexpr std::size_t efi_partitions_max = 4;
+constexpr std::uint64_t fat_entry_bytes = 32;
+
+/// The likeliest first. Windows comes behind them: where there are two systems, GRUB starts both.
+constexpr std::array loaders{"shimx64.efi"sv,         "shim.efi"sv,   "grubx64.efi"sv,
+                             "systemd-bootx64.efi"sv, "loader.efi"sv, "refind_x64.efi"sv};
+
+std::vector<efi_loader> efi_partitions(const readable& disk) {
+  constexpr auto efi_system = "\x28\x73\x2a\xc1\x1f\xf8\xd2\x11\xba\x4b\x00\xa0\xc9\x3e\xc9\x3b"sv;
+  constexpr std::uint64_t entries_max = 128;
+  std::vector<efi_loader> out;
+  const auto head = disk.read(0, 2 * sector_bytes);
+  if (has_at(head, sector_bytes, "EFI PART")) {
+    const auto table = little(head, sector_bytes + 72, 8) * sector_bytes;
+    const auto count = std::min(little(head, sector_bytes + 80, 4), entries_max);
+    for (std::uint32_t i = 0; i < count; ++i) {
+      const auto entry = disk.read(table + i * little(head, sector_bytes + 84, 4), 48);
+      const auto first = little(entry, 32, 8);
+      if (entry.size() == 48 && entry.starts_with(efi_system))
+        out.push_back({i + 1, first, little(entry, 40, 8) - first + 1, entry.substr(16, 16)});
+    }
+  } else if (has_at(head, 510, "\x55\xaa")) {
+    for (std::uint32_t i = 0; i < 4; ++i)
+      if (const auto at = 446 + 16 * i; head[at + 4] == '\xef')
+        out.push_back(
+            {i + 1, little(head, at + 8, 4), little(head, at + 12, 4), head.substr(440, 4)});
+  }
+  out.resize(std::min(out.size(), efi_partitions_max));
+  return out;
+}
+
+struct fat_entry {
+  std::string name;
+  bool is_folder = false;
+  std::uint64_t cluster = 0;
+};
+using fat_folder = std::vector<fat_entry>;
+
+const fat_entry* named_in(const fat_folder& folder, std::string_view name) {
+  const auto it =
+      std::ranges::find_if(folder, [&](const auto& e) { return lower(e.name) == name; });
+  return it == folder.end() ? nullptr : &*it;
+}
+
+/// FAT12, FAT16 or FAT32. One that is none has no files.
+class fat {
+ public:
+  fat(const readable& disk, std::uint64_t begin) : disk_(disk) {
+    const auto boot = disk.read(begin, sector_bytes);
+    const auto sector = little(boot, 11, 2);
+    const auto either = [&](std::uint64_t narrow, std::uint64_t wide) {
+      return little(boot, narrow, 2) != 0 ? little(boot, narrow, 2) : little(boot, wide, 4);
+    };
+    if (sector < sector_bytes || sector > 4096 || little(boot, 13, 1) == 0) return;
+    cluster_bytes_ = sector * little(boot, 13, 1);
+    table_ = begin + sector * little(boot, 14, 2);
+    root_ = table_ + sector * either(22, 36) * little(boot, 16, 1);
+    data_ = root_ + (little(boot, 17, 2) * fat_entry_bytes + sector - 1) / sector * sector;
+    clusters_ = (begin + sector * either(19, 32) - data_) / cluster_bytes_;
+    bits_ = little(boot, 22, 2) == 0 ? 32 : clusters_ < 4085 ? 12 : 16;
+    root_cluster_ = little(boot, 44, 4);
+  }
+
+  [[nodiscard]] fat_folder root() const {
+    if (bits_ == 32) return from_cluster(root_cluster_);
+    return entries_in(disk_.read(root_, std::min<std::uint64_t>(data_ - root_, folder_max_bytes)));
+  }
+  /// Of what is no folder: nothing.
+  [[nodiscard]] fat_folder open(const fat_entry* entry) const {
+    return entry != nullptr && entry->is_folder ? from_cluster(entry->cluster) : fat_folder{};
+  }
+
+ private:
+  /// A chain that goes round in a circle ends at the limit.
+  [[nodiscard]] fat_folder from_cluster(std::uint64_t cluster) const {
+    std::string bytes;
+    for (std::uint64_t read = 0; read < folder_max_bytes && cluster >= 2 && cluster - 2 < clusters_;
+         read += cluster_bytes_) {
+      bytes += disk_.read(data_ + (cluster - 2) * cluster_bytes_, cluster_bytes_);
+      const auto next = little(disk_.read(table_ + cluster * bits_ / 8, 4), 0, 4);
+      cluster = bits_ == 32   ? next & 0x0FFF'FFFFU
+                : bits_ == 16 ? next & 0xFFFFU
+                              : next >> (cluster % 2 * 4) & 0xFFFU;
+    }
+    return entries_in(bytes);
+  }
+
+  [[nodiscard]] fat_folder entries_in(std::string_view bytes) const {
+    constexpr std::uint64_t part_of_name = 0x0F;
+    constexpr std::uint64_t label = 0x08;
+    constexpr std::uint64_t folder = 0x10;
+    fat_folder out;
+    std::string long_name;  // its parts stand before the entry, the last one first
+    for (; bytes.size() >= fat_entry_bytes && bytes[0] != '\0';
+         bytes.remove_prefix(fat_entry_bytes)) {
+      const auto kind = little(bytes, 11, 1);
+      const bool is_deleted = bytes[0] == '\xe5';
+      if (kind == part_of_name && !is_deleted) {
+        if (long_name.size() < 1024)
+          long_name.insert(0, std::string{bytes.substr(1, 10)}
+                                  .append(bytes.substr(14, 12))
+                                  .append(bytes.substr(28, 4)));
+        continue;
+      }
+      auto name = from_utf16(std::exchange(long_name, {}), false);
+      name.resize(std::min(name.find('\0'), name.size()));
+      if (is_deleted || (kind & label) != 0 || bytes[0] == '.') continue;
+      if (const auto suffix = trimmed(bytes.substr(8, 3)); name.empty())
+        name = as_utf8(trimmed(bytes.substr(0, 8))) + (suffix.empty() ? "" : "." + as_utf8(suffix));
+      const auto high = bits_ == 32 ? little(bytes, 20, 2) : 0;
+      out.push_back({std::move(name), (kind & folder) != 0, high << 16U | little(bytes, 26, 2)});
+    }
+    return out;
+  }
+
+  const readable& disk_;
+  std::uint64_t cluster_bytes_ = 0;
+  std::uint64_t clusters_ = 0;
+  std::uint64_t bits_ = 0;  // of an entry of the table
+  std::uint64_t root_cluster_ = 0;
+  // Where they begin on the disk:
+  std::uint64_t table_ = 0;
+  std::uint64_t root_ = 0;
+  std::uint64_t data_ = 0;
+};
+
+/// False: there is none on that partition.
+bool find_on(const fat& volume, efi_loader& out) {
+  const auto root = volume.root();
+  auto systems = volume.open(named_in(root, "efi"));
+  systems.resize(std::min(systems.size(), systems_max));
+  const auto take = [&](const std::string& folder, const fat_entry* file, std::string title) {
+    if (file == nullptr || file->is_folder) return false;
+    out.path = "\\EFI\\" + folder + "\\" + file->name;
+    out.title = std::move(title);
+    return true;
+  };
+  for (const auto loader : loaders)
+    for (const auto& system : systems)
+      if (const auto files = volume.open(&system);
+          lower(system.name) != "boot" && take(system.name, named_in(files, loader), system.name))
+        return true;
+  const auto microsoft = volume.open(named_in(systems, "microsoft"));
+  const auto windows = volume.open(named_in(microsoft, "boot"));
+  const auto removable = volume.open(named_in(systems, "boot"));
+  return take("Microsoft\\Boot", named_in(windows, "bootmgfw.efi"), "Windows Boot Manager") ||
+         take("BOOT", named_in(removable, "bootx64.efi"), {});
+}
+
+}  // namespace
+
+std::optional<efi_loader> find_loader(const readable& disk) {
+  for (auto& partition : efi_partitions(disk))
+    if (find_on(fat{disk, partition.first_block * sector_bytes}, partition)) return partition;
+  return std::nullopt;
+}
+
+}  // namespace blixard::imports

@@ -1,0 +1,209 @@
+// A domain of libvirt, as `virsh dumpxml` prints it.
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/imports/text.hpp"
+#include "runtime/imports/xml.hpp"
+
+namespace blixard::imports {
+namespace {
+
+/// "KiB", "k", "MB", "bytes". 0: it is not known.
+std::uint64_t unit_of_libvirt(std::string_view written) {
+  const auto text = written.empty() ? std::string{"k"} : lower(written);
+  if (is_one_of(text, "b byte bytes")) return 1;
+  const auto power = std::string_view{"kmgt"}.find(text.front());
+  const auto rest = text.substr(1);
+  if (power == std::string_view::npos || (!rest.empty() && !is_one_of(rest, "b ib"))) return 0;
+  std::uint64_t out = 1;
+  for (std::size_t i = 0; i <= power; ++i) out *= rest == "b" ? 1000 : 1024;
+  return out;
+}
+
+/// All that the attributes of an element and of its children say.
+std::string values_of(pugi::xml_node node) {
+  std::string out;
+  const auto add = [&](pugi::xml_node of) {
+    for (const auto one : of.attributes()) out += std::string{one.value()} + " ";
+  };
+  add(node);
+  for (const auto part : node.children()) add(part);
+  return out;
+}
+
+class libvirt_reader {
+ public:
+  explicit libvirt_reader(pugi::xml_node domain) : domain_(domain) {}
+
+  description read() {
+    out_.kind = "libvirt";
+    out_.name = text_in(domain_, "name");
+    out_.notes = std::string{text_in(domain_, "title")} + "\n" +
+                 std::string{text_in(domain_, "description")};
+    out_.set_uuid(text_in(domain_, child(domain_, "hwuuid") ? "hwuuid" : "uuid"));
+    read_size();
+    read_firmware(child(domain_, "os"));
+    out_.is_windows = !child(child(domain_, "features"), "hyperv").empty();
+    for (const auto system : all_below(child(domain_, "metadata"), "os"))
+      out_.is_windows = contains(attribute(system, "id"), "microsoft.com/win");
+    for (const auto device : devices()) read_device(device);
+    for (const auto part : domain_.children()) read_other(part);
+    return std::move(out_);
+  }
+
+ private:
+  void read_size() {
+    const auto vcpu = child(domain_, "vcpu");
+    const auto current = attribute(vcpu, "current");
+    out_.vcpus = !vcpu ? 1 : out_.number("vcpu", current.empty() ? vcpu.child_value() : current);
+    const auto memory =
+        child(domain_, child(domain_, "currentMemory") ? "currentMemory" : "memory");
+    if (memory)
+      out_.memory_bytes =
+          out_.number("memory", memory.child_value(), unit_of_libvirt(attribute(memory, "unit")));
+  }
+
+  void read_firmware(pugi::xml_node os) {
+    const auto loader = child(os, "loader");
+    const auto variables = child(os, "nvram");
+    out_.starts_by = firmware::bios;
+    out_.need_x86(attribute(child(os, "type"), "arch"));
+    if (text_in(os, "type") == "exe") out_.stop("it is a container, not a VM", "");
+    if (child(os, "kernel"))
+      out_.warn("it boots a kernel of its host, " + std::string{text_in(os, "kernel")},
+                "its disk may have none: see --kernel in `help vm set`");
+    if (attribute(os, "firmware") != "efi" && attribute(loader, "type") != "pflash") return;
+    // A firmware that can check signatures does so only with keys.
+    const auto began_as = attribute(variables, "template");
+    bool has_keys = began_as.empty() ? attribute(loader, "secure") == "yes"
+                                     : contains(began_as, ".ms.") || contains(began_as, "secboot");
+    for (const auto feature : all_below(os, "feature"))
+      if (attribute(feature, "name") == "enrolled-keys")
+        has_keys = attribute(feature, "enabled") == "yes";
+    out_.starts_by = has_keys ? firmware::secure : firmware::uefi;
+    const auto file = child(variables, "source") ? attribute(child(variables, "source"), "file")
+                                                 : trimmed(variables.child_value());
+    if (!file.empty())
+      out_.variables = {.names = {std::string{file}},
+                        .format = attribute(variables, "format") == "qcow2" ? "qcow2" : "raw"};
+  }
+
+  /// Disks as it boots from them.
+  [[nodiscard]] std::vector<pugi::xml_node> devices() const {
+    std::vector<pugi::xml_node> out;
+    for (const auto one : child(domain_, "devices").children())
+      if (one.type() == pugi::node_element) out.push_back(one);
+    std::ranges::stable_sort(out, {}, [](pugi::xml_node one) {
+      const auto order = amount(attribute(child(one, "boot"), "order"));
+      return name_of(one) == "disk" ? order.value_or(UINT64_MAX) : UINT64_MAX;
+    });
+    return out;
+  }
+
+  void read_device(pugi::xml_node device) {
+    const auto kind = name_of(device);
+    const auto source = child(device, "source");
+    if (kind == "disk")
+      read_disk(device);
+    else if (kind == "interface")
+      read_card(device);
+    else if (kind == "tpm")
+      read_tpm(child(device, "backend"));
+    else if (kind == "hostdev")
+      out_.lose_device_of_host(std::string{attribute(device, "type")} + " " + values_of(source));
+    else if (kind == "watchdog")  // libvirt gives every q35 the one of its chipset
+      out_.has_watchdog = out_.has_watchdog || attribute(device, "model") != "itco";
+    else if (kind == "filesystem")
+      out_.lose("shared folder", values_of(source));
+    else if (is_one_of(kind, "graphics video memballoon rng panic"))
+      out_.translate(kind, attribute(device, "type"), "as every VM here");
+    else if (!is_one_of(kind, "emulator controller input serial console channel audio"))
+      out_.lose(kind, attribute(device, "model"));
+  }
+
+  void read_disk(pugi::xml_node device) {
+    const auto source = child(device, "source");
+    std::string name;
+    for (const auto* key : {"name", "volume", "dev", "file"})
+      if (!attribute(source, key).empty()) name = attribute(source, key);
+    const auto kind = attribute(device, "device");
+    if (kind == "cdrom") return out_.lose_cd(name);
+    if (kind == "floppy") return out_.lose(kind, name);
+    // Without a word it is raw, whatever its guest has written at its beginning.
+    const auto format = attribute(child(device, "driver"), "type");
+    described_disk disk{.slot = as_utf8(attribute(child(device, "target"), "dev")),
+                        .file = {.names = {name},
+                                 .format = format.empty()    ? "raw"
+                                           : format == "vpc" ? "vhd"
+                                                             : std::string{format}}};
+    if (attribute(device, "type") == "network")
+      disk.file.hint = "it is on a server: copy it into a file of this name, beside the descriptor";
+    if (child(device, "encryption") || child(source, "encryption"))
+      out_.stop(name + " is encrypted", "`qemu-img convert` makes a plain copy of it");
+    if (child(source, "slices"))
+      out_.stop("its disk is only a slice of " + name, "copy that into a file of its own");
+    if (child(device, "readonly")) out_.lose("read-only", name, "its guest can write to it here");
+    if (child(device, "shareable"))
+      out_.warn("other VMs write to " + name + ", too", "here it would be this VM's alone");
+    disk.iops = limit_in(child(device, "iotune"), "_iops_sec");
+    disk.bandwidth = limit_in(child(device, "iotune"), "_bytes_sec");
+    out_.disks.push_back(std::move(disk));
+  }
+
+  /// Of reads and writes together; 0 where one of them has none.
+  std::uint64_t limit_in(pugi::xml_node limits, const std::string& what) {
+    const auto of = [&](const char* which) {
+      return amount(text_in(limits, which + what)).value_or(0);
+    };
+    if (of("total") != 0) return of("total");
+    if ((of("read") != 0) == (of("write") != 0)) return of("read") + of("write");
+    out_.lose("limit", (of("read") != 0 ? "read" : "write") + what,
+              "reads and writes have one together");
+    return 0;
+  }
+
+  void read_card(pugi::xml_node device) {
+    std::string network{attribute(device, "type")};
+    for (const auto* key : {"dev", "bridge", "network"})
+      if (const auto name = attribute(child(device, "source"), key); !name.empty()) network = name;
+    if (const auto tag = attribute(child(child(device, "vlan"), "tag"), "id"); !tag.empty())
+      network += ", VLAN " + std::string{tag};
+    out_.add_card(attribute(child(device, "mac"), "address"),
+                  attribute(child(device, "model"), "type"), network);
+  }
+
+  void read_tpm(pugi::xml_node backend) {
+    out_.has_tpm = true;
+    if (attribute(backend, "type") != "emulator" || attribute(backend, "version") == "1.2" ||
+        child(backend, "encryption"))
+      return;
+    out_.tpm_state = {.names = {"/var/lib/libvirt/swtpm/" + std::string{text_in(domain_, "uuid")} +
+                                "/tpm2/tpm2-00.permall"},
+                      .format = "raw"};
+  }
+
+  void read_other(pugi::xml_node part) {
+    const auto kind = name_of(part);
+    if (kind.empty() || is_one_of(kind,
+                                  "name uuid hwuuid title description memory currentMemory vcpu "
+                                  "os devices metadata features resource seclabel pm"))
+      return;
+    if (kind == "clock" && attribute(part, "offset") == "localtime" && !out_.is_windows)
+      out_.lose(kind, "local time", "its clock is in UTC here");
+    else if (kind == "cpu")
+      out_.translate(kind, attribute(part, "mode"), "as every VM here");
+    else if (!is_one_of(kind, "clock on_poweroff on_reboot on_crash"))
+      out_.lose(kind, "");
+  }
+
+  const pugi::xml_node domain_;
+  description out_;
+};
+
+}  // namespace
+
+description read_libvirt(pugi::xml_node domain) { return libvirt_reader{domain}.read(); }
+
+}  // namespace blixard::imports

@@ -1,0 +1,233 @@
+// OVF (DMTF DSP0243), with what VMware and VirtualBox add to it: firmware, UUID, TPM.
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "runtime/imports/text.hpp"
+#include "runtime/imports/xml.hpp"
+
+namespace blixard::imports {
+namespace {
+
+/// Of CIM_ResourceAllocationSettingData.
+enum class resource : std::uint64_t {
+  processor = 3,
+  memory = 4,
+  ide = 5,
+  scsi = 6,
+  card = 10,
+  cd = 15,
+  dvd = 16,
+  disk = 17,
+  other_storage = 20,
+  usb = 23,
+  graphics = 24,
+  logical_disk = 31,
+};
+
+/// "byte * 2^20", "MegaBytes". 0: it is not known.
+std::uint64_t unit_of_ovf(std::string_view written, std::uint64_t unsaid) {
+  auto text = lower(written);
+  std::erase(text, ' ');
+  if (text.empty()) return unsaid;
+  if (text == "byte" || text == "bytes") return 1;
+  for (unsigned shift = 10; const auto* words : {"kb kilobytes", "mb megabytes", "gb gigabytes"}) {
+    if (is_one_of(text, words)) return std::uint64_t{1} << shift;
+    shift += 10;
+  }
+  const auto power = text.find('^');
+  if (!text.starts_with("byte*") || power == std::string::npos) return 0;
+  const auto base = amount(text.substr(5, power - 5)).value_or(0);
+  const auto times = amount(text.substr(power + 1)).value_or(UINT64_MAX);
+  if (!(base == 2 && times <= 50) && !(base == 10 && times <= 15)) return 0;
+  std::uint64_t out = 1;
+  for (std::uint64_t i = 0; i < times; ++i) out *= base;
+  return out;
+}
+
+class ovf_reader {
+ public:
+  ovf_reader(pugi::xml_node envelope, pugi::xml_node system) : system_(system) {
+    for (const auto file : all_below(child(envelope, "References"), "File"))
+      files_.emplace(attribute(file, "id"), file);
+    for (const auto disk : all_below(envelope, "Disk"))
+      disks_.emplace(attribute(disk, "diskId"), disk);
+    for (const auto one : all_below(child(envelope, "DeploymentOptionSection"), "Configuration"))
+      if (size_.empty() || attribute(one, "default") == "true") size_ = attribute(one, "id");
+  }
+
+  description read() {
+    out_.kind = "ovf";
+    out_.name = child(system_, "Name") ? text_in(system_, "Name") : attribute(system_, "id");
+    out_.notes = text_in(child(system_, "AnnotationSection"), "Annotation");
+    read_guest(child(system_, "OperatingSystemSection"));
+    if (!size_.empty()) out_.translate("configuration", size_, "the appliance's default");
+    const auto hardware = child(system_, "VirtualHardwareSection");
+    for (const auto item : hardware.children())
+      if (is_one_of(name_of(item), "Item StorageItem EthernetPortItem") && counts(item))
+        read_item(item);
+    read_vmware(hardware);
+    read_virtualbox(child(system_, "Machine"));
+    if (const auto asked = all_below(system_, "Property").size(); asked != 0)
+      out_.lose("properties", std::to_string(asked),
+                "an appliance gets no answers to these: set it up on its screen");
+    if (child(system_, "EulaSection"))
+      out_.lose("licence terms", "", "read them in the descriptor");
+    return std::move(out_);
+  }
+
+ private:
+  void read_guest(pugi::xml_node section) {
+    for (const auto text : {attribute(section, "osType"), text_in(section, "OSType"),
+                            text_in(section, "Description")})
+      out_.is_windows = out_.is_windows || lower(text).starts_with("win") ||
+                        lower(text).starts_with("microsoft windows");
+  }
+
+  /// Others are the ends of a range, or belong to another size of the appliance.
+  [[nodiscard]] bool counts(pugi::xml_node item) const {
+    const auto sizes = attribute(item, "configuration");
+    return !is_one_of(attribute(item, "bound"), "min max") &&
+           (sizes.empty() || is_one_of(size_, sizes));
+  }
+
+  void read_item(pugi::xml_node item) {
+    const auto kind = text_in(item, "ResourceSubType");
+    const auto title = text_in(item, child(item, "ElementName") ? "ElementName" : "Caption");
+    const auto quantity = text_in(item, "VirtualQuantity");
+    switch (static_cast<resource>(amount(text_in(item, "ResourceType")).value_or(0))) {
+      case resource::processor:
+        out_.vcpus = out_.number("the number of processors", quantity);
+        return;
+      case resource::memory:
+        out_.memory_bytes = size_in("the memory", quantity, text_in(item, "AllocationUnits"), 20);
+        return;
+      case resource::card:
+        return out_.add_card(text_in(item, "Address"), kind, text_in(item, "Connection"));
+      case resource::disk:
+      case resource::logical_disk:
+        return read_disk(title, text_in(item, "HostResource"));
+      case resource::cd:
+      case resource::dvd:
+        return out_.lose_cd(title);
+      case resource::ide:
+      case resource::scsi:
+      case resource::other_storage:
+      case resource::usb:
+      case resource::graphics:
+        return out_.translate(title, kind, "as every VM here");
+    }
+    if (kind == "vmware.vtpm")
+      out_.has_tpm = true;
+    else if (contains(lower(kind), "passthrough"))
+      out_.lose_device_of_host(title);
+    else
+      out_.lose(title, kind);
+  }
+
+  std::uint64_t size_in(const std::string& what, std::string_view count, std::string_view units,
+                        unsigned unsaid_shift) {
+    if (const auto unit = unit_of_ovf(units, std::uint64_t{1} << unsaid_shift); unit != 0)
+      return out_.number(what, count, unit);
+    out_.stop(what + " is given in an unknown unit, '" + as_utf8(units) + "'",
+              "write it as in 'byte * 2^20'");
+    return 0;
+  }
+
+  /// `link`: "ovf:/disk/ID", or "ovf:/file/ID".
+  void read_disk(std::string_view title, std::string_view link) {
+    described_disk disk{.slot = as_utf8(title)};
+    auto file_id = base_name(link);
+    if (const auto it = disks_.find(file_id); it != disks_.end() && !contains(link, "/file/")) {
+      file_id = attribute(it->second, "fileRef");
+      const auto capacity = attribute(it->second, "capacity");
+      if (file_id.empty() || !capacity.starts_with('$'))  // which stands for a property
+        disk.bytes = size_in("the size of " + disk.slot, capacity,
+                             attribute(it->second, "capacityAllocationUnits"), 0);
+      if (!attribute(it->second, "parentRef").empty())
+        out_.stop(disk.slot + " has only the changes to another disk", "export the VM again");
+      if (file_id.empty()) return out_.disks.push_back(std::move(disk));
+    }
+    const auto file = files_.find(file_id);
+    if (file == files_.end())
+      return out_.stop(
+          disk.slot + " is '" + as_utf8(link) + "', which the descriptor does not have",
+          "export the VM again");
+    disk.file = file_of(file->second);
+    out_.disks.push_back(std::move(disk));
+  }
+
+  static described_file file_of(pugi::xml_node file) {
+    const auto href = attribute(file, "href");
+    described_file out{.names = {unescaped(href, '%'), std::string{href}}};
+    if (attribute(file, "compression") == "gzip") {
+      if (href.ends_with(".gz"))
+        out.names.insert(out.names.begin(), unescaped(href.substr(0, href.size() - 3), '%'));
+    } else {
+      out.bytes = amount(attribute(file, "size")).value_or(0);
+    }
+    if (!attribute(file, "chunkSize").empty())
+      out.hint = "it comes in pieces: unpack the OVA, join them with `cat`, and import the folder";
+    return out;
+  }
+
+  void read_vmware(pugi::xml_node hardware) {
+    const auto type = text_in(child(hardware, "System"), "VirtualSystemType");  // "vmx-19"
+    const auto version = amount(type.substr(without_number(type).size())).value_or(0);
+    bool is_secure = false;
+    std::size_t others = 0;
+    for (const auto setting : all_below(hardware, "Config ExtraConfig")) {
+      const auto key = lower(attribute(setting, "key"));
+      const auto value = attribute(setting, "value");
+      if (key == "firmware")
+        out_.starts_by = lower(value) == "efi" ? firmware::uefi : firmware::bios;
+      else if (is_one_of(key, "bootoptions.efisecurebootenabled uefi.secureboot.enabled"))
+        is_secure = lower(value) == "true";
+      else if (is_one_of(key, "uuid uuid.bios"))
+        out_.set_vmware_uuid(value, version);
+      else
+        ++others;
+    }
+    if (is_secure && out_.starts_by == firmware::uefi) out_.starts_by = firmware::secure;
+    if (others != 0) out_.lose("other settings", std::to_string(others), "VMware's own");
+  }
+
+  void read_virtualbox(pugi::xml_node machine) {
+    if (!machine) return;
+    const auto hardware = child(machine, "Hardware");
+    const auto own = attribute(hardware, "uuid");
+    out_.set_uuid(own.empty() ? attribute(machine, "uuid") : own);
+    if (attribute(child(hardware, "Firmware"), "type").starts_with("EFI"))
+      out_.starts_by = firmware::uefi;
+    const auto tpm = attribute(child(hardware, "TrustedPlatformModule"), "type");
+    out_.has_tpm = out_.has_tpm || (!tpm.empty() && tpm != "None");
+    std::size_t place = 0;
+    for (const auto adapter : all_below(child(hardware, "Network"), "Adapter")) {
+      if (attribute(adapter, "enabled") != "true" || place == out_.cards.size()) continue;
+      const auto card = out_.cards[place];
+      out_.add_card(attribute(adapter, "MACAddress"), card.model, card.network);
+      if (card.mac.empty()) out_.cards[place] = out_.cards.back();
+      out_.cards.pop_back();
+      ++place;
+    }
+  }
+
+  const pugi::xml_node system_;
+  std::map<std::string_view, pugi::xml_node> files_;  // by their ids
+  std::map<std::string_view, pugi::xml_node> disks_;
+  std::string_view size_;  // of those in which an appliance comes; empty: it has one
+  description out_;
+};
+
+}  // namespace
+
+tl::expected<description, error> read_ovf(pugi::xml_node envelope) {
+  const auto systems = all_below(envelope, "VirtualSystem");
+  if (systems.size() == 1) return ovf_reader{envelope, systems.front()}.read();
+  return tl::unexpected(make_error(errc::unsupported,
+                                   "describes " + std::to_string(systems.size()) + " VMs",
+                                   "export each VM by itself"));
+}
+
+}  // namespace blixard::imports

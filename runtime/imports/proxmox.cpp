@@ -1,0 +1,186 @@
+// Proxmox's /etc/pve/qemu-server/ID.conf, or what `qm config ID` prints: `key: value,option=...`.
+// Comments are the VM's notes, and behind the first [section] are its snapshots.
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/names.hpp"
+#include "runtime/base/units.hpp"
+#include "runtime/imports/description.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+/// Of "a,key=value". The one without a key is that of `usual`.
+std::string_view option_of(std::string_view value, std::string_view key, bool usual = false) {
+  for (const auto part : split(value, ',')) {
+    const auto equals = part.find('=');
+    if (equals == part.npos ? usual : part.substr(0, equals) == key) return part.substr(equals + 1);
+  }
+  return {};
+}
+
+/// "local-lvm:vm-104-disk-0", "local:104/vm-104-disk-0.qcow2", or a path. Its name says its format;
+/// of a volume that was copied into a file, the name of that.
+described_file volume_of(const std::string& slot, std::string_view value) {
+  const auto volume = option_of(value, "file", true);
+  const std::string name{volume.starts_with('/') ? volume : volume.substr(volume.find(':') + 1)};
+  const auto extracted = "disk-drive-" + slot;  // of a backup
+  return {.names = {name, name + ".raw", name + ".qcow2", extracted + ".raw",
+                    extracted + "-backup.raw"},
+          .format = std::string{by_suffix},
+          .hint = "on its host `pvesm path " + as_utf8(volume) +
+                  "` says where it is: name that folder with --files"};
+}
+
+class proxmox_reader {
+ public:
+  explicit proxmox_reader(std::string_view text) {
+    std::string snapshots;
+    bool is_own = true;
+    for (const auto line : split(text, '\n')) {
+      if (line.starts_with("#qmdump#")) continue;
+      is_own = is_own && !line.starts_with('[');
+      const auto colon = line.find(':');
+      if (line.starts_with('[') && lower(line) != "[pending]" && colon == line.npos)
+        snapshots += std::string{line} + " ";
+      else if (is_own && line.starts_with('#'))
+        out_.notes += unescaped(line.substr(1), '%') + "\n";
+      else if (is_own && colon != line.npos)
+        keys_[std::string{trimmed(line.substr(0, colon))}] = trimmed(line.substr(colon + 1));
+    }
+    if (!snapshots.empty()) out_.lose("snapshots", snapshots, "only its disks as they are now");
+  }
+
+  [[nodiscard]] bool is_container() const { return keys_.contains("rootfs"); }
+
+  description read() {
+    out_.kind = "proxmox";
+    out_.name = take("name");
+    out_.notes += unescaped(take("description"), '%');
+    out_.is_windows = take("ostype").starts_with('w');
+    const auto sockets =
+        std::min<std::uint64_t>(out_.number("sockets", take("sockets", "1")), 1024);
+    out_.vcpus = out_.number("cores", take("cores", "1"), std::max<std::uint64_t>(sockets, 1));
+    if (keys_.contains("vcpus")) out_.vcpus = out_.number("vcpus", take("vcpus"));
+    out_.memory_bytes =
+        out_.number("memory", option_of(take("memory", "512"), "current", true), 1 << 20);
+    out_.set_uuid(option_of(take("smbios1"), "uuid"));
+    out_.need_x86(take("arch"));
+    read_firmware();
+    for (const auto& key : in_order()) read_key(key, keys_.at(key));
+    return std::move(out_);
+  }
+
+ private:
+  std::string_view take(const std::string& key, std::string_view unsaid = {}) {
+    const auto found = keys_.extract(key);
+    return found ? found.mapped() : unsaid;
+  }
+
+  void read_firmware() {
+    const auto variables = take("efidisk0");
+    const bool has_keys = option_of(variables, "pre-enrolled-keys") == "1";
+    out_.starts_by = take("bios") != "ovmf" ? firmware::bios
+                     : has_keys             ? firmware::secure
+                                            : firmware::uefi;
+    if (option_of(variables, "efitype") == "4m") out_.variables = volume_of("efidisk0", variables);
+    const auto tpm = take("tpmstate0");
+    out_.has_tpm = !tpm.empty();
+    if (option_of(tpm, "version") == "v2.0") out_.tpm_state = volume_of("tpmstate0", tpm);
+  }
+
+  /// What is left: disks as it boots from them, the rest by their numbers.
+  std::vector<std::string> in_order() {
+    auto boot = split(option_of(take("boot"), "order"), ';');
+    boot.push_back(take("bootdisk"));
+    std::vector<std::string> out;
+    out.reserve(keys_.size());
+    for (const auto& each : keys_) out.push_back(each.first);
+    std::ranges::sort(out, natural_less);
+    boot.resize(std::min(boot.size(), 2 * disks_max));
+    for (auto first = boot.rbegin(); first != boot.rend(); ++first)
+      if (const auto it = std::ranges::find(out, *first);
+          it != out.end() && !it->starts_with("net"))
+        std::rotate(out.begin(), it, it + 1);
+    return out;
+  }
+
+  void read_key(const std::string& key, std::string_view value) {
+    const auto kind = without_number(key);
+    if (is_one_of(kind, "scsi virtio sata ide"))
+      read_drive(key, value);
+    else if (kind == "net")
+      read_card(value);
+    else if (kind == "hostpci" || (kind == "usb" && !contains(value, "spice")))
+      out_.lose_device_of_host(key + " " + std::string{value});
+    else if (kind == "watchdog")
+      out_.has_watchdog = true;
+    else if (kind == "lock" || kind == "vmstate")
+      out_.warn("Proxmox is not done with the VM (" + key + ": " + std::string{value} + ")",
+                "let that end, and shut the VM down");
+    else if (kind == "unused")
+      out_.lose(key, value, "the VM did not have this disk");
+    else if (is_one_of(kind, "ciuser cipassword sshkeys ipconfig nameserver searchdomain cicustom"))
+      out_.lose(key, "", "cloud-init has done its work on the disk");  // which may be a secret
+    else if (is_one_of(kind,
+                       "scsihw machine cpu balloon agent vga serial tablet onboot rng vmgenid"))
+      out_.translate(key, value, "as every VM here");
+    else if (!is_one_of(kind, "digest meta parent") && value != "0")
+      out_.lose(key, value);
+  }
+
+  void read_drive(const std::string& slot, std::string_view value) {
+    if (option_of(value, "media") == "cdrom" ||
+        contains(option_of(value, "file", true), "cloudinit"))
+      return out_.lose_cd(option_of(value, "file", true));
+    described_disk disk{.slot = as_utf8(slot), .file = volume_of(slot, value)};
+    disk.iops = static_cast<std::uint64_t>(limit_of(value, "iops"));
+    disk.bandwidth = static_cast<std::uint64_t>(std::round(limit_of(value, "mbps") * (1 << 20)));
+    out_.disks.push_back(std::move(disk));
+  }
+
+  /// Of reads and writes together; 0 where one of them has none.
+  double limit_of(std::string_view value, const std::string& key) {
+    const auto of = [&](const char* which) {
+      return parse_fraction(option_of(value, key + which), {0, 1e9}).value_or(0);
+    };
+    if (of("") > 0) return of("");
+    if ((of("_rd") > 0) == (of("_wr") > 0)) return of("_rd") + of("_wr");
+    out_.lose("limit", key + (of("_rd") > 0 ? "_rd" : "_wr"), "reads and writes have one together");
+    return 0;
+  }
+
+  /// "virtio=MAC,bridge=vmbr0,tag=20", or "model=virtio,macaddr=MAC,...".
+  void read_card(std::string_view value) {
+    auto model = option_of(value, "model", true);
+    auto mac = option_of(value, "macaddr");
+    for (const auto part : split(value, ','))
+      if (const auto equals = part.find('='); model.empty() && std::ranges::count(part, ':') == 5) {
+        model = part.substr(0, equals);
+        mac = part.substr(equals + 1);
+      }
+    std::string network{option_of(value, "bridge")};
+    if (const auto tag = option_of(value, "tag"); !tag.empty())
+      network += ", VLAN " + std::string{tag};
+    out_.add_card(mac, model, network);
+    if (option_of(value, "firewall") == "1") out_.lose("firewall", network, "see `help rule`");
+  }
+
+  std::map<std::string, std::string_view> keys_;
+  description out_;
+};
+
+}  // namespace
+
+tl::expected<description, error> read_proxmox(std::string_view text) {
+  proxmox_reader reader{text};
+  if (!reader.is_container()) return reader.read();
+  return tl::unexpected(make_error(errc::unsupported, "describes a container, not a VM"));
+}
+
+}  // namespace blixard::imports

@@ -1,0 +1,405 @@
+#include "runtime/imports/source.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "runtime/base/hex.hpp"
+#include "runtime/base/names.hpp"
+#include "runtime/base/sha256.hpp"
+#include "runtime/imports/disk_format.hpp"
+#include "runtime/imports/swtpm_state.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t variables_bytes = 540'672;  // of the OVMF that has 4 MiB
+constexpr std::uint64_t small_disk_max_bytes = 64 << 20U;
+constexpr std::size_t folder_entries_max = 10'000;
+
+error about(const stretch& file, error e) {
+  e.message = file.name + " " + e.message;
+  return e;
+}
+
+tl::unexpected<error> wrong(std::string why, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
+}
+
+std::string suffix_of(std::string_view name) {
+  return lower(fs::path{base_name(name)}.extension().string());
+}
+std::string stem_of(std::string_view name) { return fs::path{base_name(name)}.stem().string(); }
+std::string folder_of(std::string_view path) {
+  return std::string{path.substr(0, path.size() - fs::path{path}.filename().string().size())};
+}
+
+bool is_there(const std::string& path) {
+  std::error_code ignored;
+  return fs::exists(path, ignored);
+}
+
+/// Finds the files of a description, and what they are based on.
+class gatherer {
+ public:
+  gatherer(description vm, shelf files) : files_(std::move(files)) { out_.vm = std::move(vm); }
+
+  /// Lines such as "SHA256(disk.vmdk)= 1f3a...".
+  void read_manifest(const std::string& name) {
+    const auto file = files_.find({name});
+    if (!file) return;
+    const auto text = decoded(open_stretch(*file).read(0, descriptor_max_bytes));
+    bool has_others = false;
+    for (const auto line : split(text, '\n')) {
+      const auto open = line.find('(');
+      const auto close = line.rfind(')');
+      if (open == line.npos || close == line.npos || close < open) continue;
+      auto hash = bytes_of_hex(trimmed(line.substr(line.rfind('=') + 1)));
+      if (hash.size() == sha256::bytes || hash.size() == sha512::bytes)
+        hashes_[as_utf8(base_name(line.substr(open + 1, close - open - 1)))] = std::move(hash);
+      else
+        has_others = true;
+    }
+    if (has_others) out_.vm.lose("checksums", file->name, "only SHA256 and SHA512 are compared");
+  }
+
+  /// `given`: the files of its disks, where the user has named them and no descriptor.
+  source gather(const std::vector<stretch>& given = {}) {
+    auto& vm = out_.vm;
+    for (std::size_t i = 0; i < vm.disks.size(); ++i) {
+      auto disk = given.empty() ? disk_of(vm.disks[i]) : disk_in(given[i], vm.disks[i].file.format);
+      if (!disk) vm.stop(disk.error().message, disk.error().hint);
+      out_.disks.push_back(std::move(disk).value_or(source_disk{}));
+    }
+    if (vm.starts_by >= firmware::uefi) gather_variables();
+    if (vm.has_tpm) gather_tpm();
+    if (seen_.size() > files_max) vm.stop("it has more than 512 files", "export it as an OVA");
+    return std::move(out_);
+  }
+
+  void note_use_of(const stretch& file) {
+    // VMware's is a folder beside the file; on ESXi a file.
+    if (!is_in_use(file.path) && !is_there(file.path + ".lck")) return;
+    if (!std::exchange(is_running_, true))
+      out_.vm.warn(file.name + " is in use: the VM runs, or has crashed",
+                   "shut it down: a disk that changes while it is copied is of no use");
+  }
+
+ private:
+  using disk_or_error = tl::expected<source_disk, error>;
+
+  disk_or_error disk_of(const described_disk& wanted) {
+    auto out = wanted.file.names.empty() ? source_disk{} : disk_of(wanted.file);
+    if (!out) return out;
+    if (const auto bytes = whole_sectors(wanted.bytes); bytes > out->bytes())
+      out->extents.push_back({{}, bytes - out->bytes()});
+    if (out->bytes() == 0 || out->bytes() > disk_max_bytes)
+      return wrong("the disk " + wanted.slot + " has no usable size");
+    return out;
+  }
+
+  disk_or_error disk_of(const described_file& wanted) {
+    auto file = files_.find(wanted.names);
+    if (!file && file.error().code == errc::not_found && !wanted.hint.empty())
+      file.error().hint = wanted.hint;
+    if (!file) return tl::unexpected(file.error());
+    if (file->bytes < wanted.bytes)
+      return wrong(file->name + " has " + std::to_string(file->bytes) + " bytes of " +
+                       std::to_string(wanted.bytes),
+                   "copy or download it again");
+    if (wanted.format != by_suffix) return disk_in(*file, wanted.format);
+    const auto suffix = suffix_of(file->path);
+    return disk_in(*file, is_one_of(suffix, ".qcow2 .vmdk") ? suffix.substr(1) : "raw");
+  }
+
+  /// `format`: as described_file has it.
+  disk_or_error disk_in(const stretch& file, std::string format) {
+    const auto data = open_stretch(file);
+    if ((format.empty() || format == "vmdk") && is_vmdk_text(data)) return split_disk(file, data);
+    if (format.empty()) {
+      format = format_of(data);
+      // It may be a raw disk, into which a guest has written the name of its neighbour's.
+      if (const auto header = header_of(data, format);
+          header && !header->backing.empty() && suffix_of(file.name) != ".qcow2")
+        return wrong(file.name + " begins as a qcow2 that is based on another file",
+                     "let its name end in .qcow2 if it is one, and else in .raw");
+      if (auto ok = format == "raw" ? may_be_raw(data) : tl::expected<void, error>{}; !ok)
+        return tl::unexpected(about(file, ok.error()));
+    }
+    return layers_from(file, format).map([&](extent one) {
+      return source_disk{file.name, {std::move(one)}};
+    });
+  }
+
+  /// A relative name counts from where that file was found.
+  [[nodiscard]] tl::expected<stretch, error> named_by(const stretch& file,
+                                                      const std::string& name) const {
+    auto near = files_.find({name.starts_with('/') ? name : folder_of(file.path) + name});
+    return near ? near : files_.find({name});
+  }
+
+  disk_or_error split_disk(const stretch& text, const readable& data) {
+    const auto lines = extents_of(data);
+    if (!lines) return tl::unexpected(about(text, lines.error()));
+    note_use_of(text);
+    source_disk out{.name = text.name};
+    for (const auto& line : *lines) {
+      auto one = line.file.empty() ? extent{{}, line.bytes} : extent_of(line, text);
+      if (!one) return tl::unexpected(one.error());
+      out.extents.push_back(std::move(*one));
+    }
+    return out;
+  }
+
+  tl::expected<extent, error> extent_of(const vmdk_extent& line, const stretch& text) {
+    auto file = named_by(text, line.file);
+    if (!file) return tl::unexpected(file.error());
+    const auto incomplete = [&] { return wrong(file->name + " is incomplete", "copy it again"); };
+    if (!line.is_sparse) {
+      if (line.offset > file->bytes || line.bytes > file->bytes - line.offset) return incomplete();
+      if (line.bytes != file->bytes) hashes_.erase(std::string{base_name(file->name)});
+      file->offset += line.offset;
+      file->bytes = line.bytes;
+    }
+    auto out = layers_from(*file, line.is_sparse ? "vmdk" : "raw");
+    if (out && out->bytes != line.bytes) return incomplete();
+    return out;
+  }
+
+  tl::expected<extent, error> layers_from(stretch file, std::string format) {
+    extent out;
+    while (out.layers.size() < layers_max) {
+      const auto header = header_of(open_stretch(file), format);
+      if (!header) return tl::unexpected(about(file, header.error()));
+      if (!seen_.emplace(file.path, file.offset).second && out.layers.empty())
+        return wrong(file.name + " is named for two disks", "give each a file of its own name");
+      if (out.layers.empty()) out.bytes = header->bytes;
+      note_use_of(file);
+      if (header->snapshots != 0)
+        out_.vm.lose("snapshots", std::to_string(header->snapshots) + " in " + file.name,
+                     "only the disk as it is now");
+      out.layers.push_back(layer_of(file, format, *header));
+      if (header->backing.empty()) return out;
+      auto base = named_by(file, header->backing);
+      if (!base)
+        base.error().message = file.name + " is based on another file: " + base.error().message;
+      if (!base) return tl::unexpected(base.error());
+      // Guessing would believe a header that a guest has written.
+      if (header->backing_format.empty() && format_of(open_stretch(*base)) != "raw")
+        return wrong(file.name + " does not say which format " + base->name + " has",
+                     "`qemu-img convert` makes one file of both");
+      format = header->backing_format.empty() ? "raw" : header->backing_format;
+      file = std::move(*base);
+    }
+    return wrong(out.layers.front().file.name + " is based on too many files, or on itself");
+  }
+
+  [[nodiscard]] layer layer_of(stretch file, const std::string& format,
+                               const disk_header& header) const {
+    if (header.is_plain && header.bytes < file.bytes) {
+      file.bytes = header.bytes;
+      return {std::move(file), "raw", {}};
+    }
+    const auto hash = hashes_.find(std::string{base_name(file.name)});
+    return {std::move(file), format, hash == hashes_.end() ? "" : hash->second};
+  }
+
+  void gather_variables() {
+    std::string why = "were not exported";
+    if (!out_.vm.variables.names.empty()) {
+      auto disk = disk_of(out_.vm.variables);
+      if (disk && disk->bytes() >= variables_bytes && disk->bytes() <= small_disk_max_bytes) {
+        out_.variables = std::move(*disk);
+        return;
+      }
+      why = disk ? "are of another build of OVMF" : disk.error().message;
+    }
+    out_.vm.translate("UEFI variables", why, "new ones, with a boot entry for its loader");
+  }
+
+  void gather_tpm() {
+    auto why = make_error(errc::not_found, "its state cannot be exported",
+                          "suspend BitLocker before the export, or have the recovery keys at hand");
+    if (!out_.vm.tpm_state.names.empty()) {
+      auto disk = disk_of(out_.vm.tpm_state);
+      const auto* first = disk ? &disk->extents.front() : nullptr;
+      const bool is_raw =
+          first != nullptr && !first->layers.empty() && first->layers.front().format == "raw";
+      if (disk && disk->bytes() <= small_disk_max_bytes &&
+          (!is_raw || !swtpm_state_in(open_stretch(first->layers.front().file)).empty())) {
+        out_.tpm = std::move(*disk);
+        return;
+      }
+      if (disk) why.message = disk->name + " has no state that can be read";
+      if (!disk) why = disk.error();
+    }
+    out_.vm.warn("the keys in its TPM stay behind: " + why.message, why.hint);
+  }
+
+  const shelf files_;
+  source out_;
+  std::map<std::string, std::string> hashes_;  // by the names of files
+  std::set<std::pair<std::string, std::uint64_t>> seen_;
+  bool is_running_ = false;
+};
+
+tl::expected<source, error> described_by(const stretch& descriptor, shelf files) {
+  auto vm = describe(open_stretch(descriptor).read(0, descriptor_max_bytes + 1));
+  if (!vm) return tl::unexpected(about(descriptor, vm.error()));
+  if (vm->name.empty()) vm->name = stem_of(descriptor.name);
+  const bool is_ovf = vm->kind == "ovf";
+  gatherer all{std::move(*vm), std::move(files)};
+  if (is_ovf) all.read_manifest(stem_of(descriptor.name) + ".mf");
+  all.note_use_of(descriptor);
+  return all.gather();
+}
+
+tl::expected<source, error> in_ova(const stretch& archive) {
+  const auto members = members_of(open_stretch(archive));
+  if (!members) return tl::unexpected(about(archive, members.error()));
+  // macOS puts a "._" file before each.
+  const auto first = std::ranges::find_if(*members, [](const tar_member& m) {
+    return suffix_of(m.name) == ".ovf" && !base_name(m.name).starts_with('.');
+  });
+  if (first == members->end())
+    return wrong(archive.name + " is an archive without an .ovf",
+                 "unpack it, and import the folder");
+  return described_by({as_utf8(base_name(first->name)), archive.path, first->offset, first->bytes},
+                      shelf{archive.path, *members});
+}
+
+source of_disks(const std::vector<stretch>& files, const std::string& name,
+                const std::vector<std::string>& folders) {
+  description vm{.kind = "disk", .name = as_utf8(name)};
+  for (const auto& file : files) {
+    const auto last = lower(file.path);
+    const bool is_raw = last.ends_with(".raw") || last.ends_with("-flat.vmdk");
+    vm.disks.push_back({.file = {.format = is_raw ? "raw" : last.ends_with(".vhd") ? "vhd" : ""}});
+  }
+  const auto beside = folder_of(files.front().path);
+  return gatherer{std::move(vm), shelf{beside, folders}}.gather(files);
+}
+
+/// Regular files, in the order of their names.
+std::vector<std::string> files_in(const fs::path& folder) {
+  std::vector<std::string> out;
+  std::error_code failed;
+  for (fs::directory_iterator at{folder, failed}, end;
+       !failed && at != end && out.size() < folder_entries_max; at.increment(failed)) {
+    std::error_code ignored;
+    if (fs::is_regular_file(at->symlink_status(ignored)) &&
+        !at->path().filename().string().starts_with('.'))
+      out.push_back(at->path().string());
+  }
+  std::ranges::sort(out, natural_less);
+  return out;
+}
+
+bool starts_as_descriptor(const stretch& file) {
+  return file.bytes <= descriptor_max_bytes &&
+         is_descriptor(open_stretch(file).read(0, descriptor_max_bytes));
+}
+
+/// What VMware puts behind the name of a disk: "flat", "s001", "000002"; else empty.
+std::string vmdk_part_of(std::string_view path) {
+  const auto stem = lower(stem_of(path));
+  const auto dash = stem.rfind('-');
+  if (suffix_of(path) != ".vmdk" || dash == std::string::npos) return {};
+  const auto part = stem.substr(dash + 1);
+  const auto letters = without_number(part);
+  const bool is_part = (part.size() == 4 && is_one_of(letters, "s f")) ||
+                       (part.size() == 6 && letters.empty()) ||
+                       is_one_of(part, "flat ctk delta sesparse");
+  return is_part ? part : std::string{};
+}
+
+/// Where no descriptor says which file is the newest. Snapshots lie beside a disk, which is then as
+/// it was before them, and has no word of it.
+void mind_snapshots(source& found, const std::string& disk) {
+  const auto part = vmdk_part_of(disk);
+  const auto stem = stem_of(disk);
+  const auto whole = part.empty() ? stem : stem.substr(0, stem.size() - part.size() - 1);
+  if (part.size() == 4 && part != "flat")
+    found.vm.stop(disk + " is only a part of a disk", "import " + whole + ".vmdk");
+  for (const auto& other : files_in(folder_of(disk).empty() ? "." : folder_of(disk))) {
+    const bool of_hyper_v =
+        is_one_of(suffix_of(other), ".avhdx .avhd") && stem_of(other).starts_with(stem + "_");
+    const auto number = suffix_of(disk) == ".vmdk" ? vmdk_part_of(other) : "";
+    if (of_hyper_v || (number.size() == 6 && stem_of(other) == whole + "-" + number))
+      return found.vm.stop("the newest data are in the snapshot " + std::string{base_name(other)},
+                           "delete the VM's snapshots where it comes from, which merges them");
+  }
+}
+
+/// Hyper-V's descriptor is binary: of its export only the disks are read.
+tl::expected<source, error> in_folder(const std::string& folder,
+                                      const std::vector<std::string>& folders) {
+  const auto exported = fs::path{folder} / "Virtual Hard Disks";
+  std::vector<std::string> descriptors;
+  std::vector<stretch> disks;
+  for (const auto& path : files_in(is_there(exported.string()) ? exported : fs::path{folder})) {
+    const auto suffix = suffix_of(path);
+    const bool describes = is_one_of(suffix, ".ovf .vmx .conf .xml");
+    if (!describes && !is_one_of(suffix, ".ova .vhdx .vhd .vdi .qcow2 .vmdk .raw .img")) continue;
+    if (!vmdk_part_of(path).empty()) continue;
+    const auto file = whole_file(path);
+    if (!file) return tl::unexpected(file.error());
+    if (suffix == ".ova" || (describes && starts_as_descriptor(*file)))
+      descriptors.push_back(path);
+    else if (!describes)
+      disks.push_back(*file);
+  }
+  if (descriptors.size() == 1) return open_source(descriptors.front(), folders);
+  if (!descriptors.empty())
+    return wrong(as_utf8(folder) + " has several VMs: " + as_utf8(base_name(descriptors[0])) +
+                     ", " + as_utf8(base_name(descriptors[1])),
+                 "name the file of one");
+  if (disks.empty() || disks.size() > disks_max)
+    return wrong(as_utf8(folder) + " has no descriptor of a VM, and " +
+                     (disks.empty() ? "no disk" : "too many disks for one"),
+                 "name the file to import");
+  std::error_code ignored;
+  auto out = of_disks(disks, fs::canonical(folder, ignored).filename().string(), folders);
+  for (const auto& disk : disks) mind_snapshots(out, disk.path);
+  return out;
+}
+
+}  // namespace
+
+std::uint64_t source_disk::bytes() const noexcept {
+  std::uint64_t out = 0;
+  for (const auto& one : extents) out += one.bytes;
+  return out;
+}
+
+tl::expected<source, error> open_source(const std::string& path,
+                                        const std::vector<std::string>& folders) {
+  std::error_code ignored;
+  for (const auto& folder : folders) {
+    if (!fs::is_directory(folder, ignored))
+      return wrong("--files: " + as_utf8(folder) + " is not a folder");
+    if (fs::equivalent(folder, "/", ignored))
+      return wrong("--files: with / a descriptor could name any file of this machine",
+                   "name the folders of its disks");
+  }
+  if (fs::is_directory(path, ignored)) return in_folder(path, folders);
+  const auto file = whole_file(path);
+  if (!file) return tl::unexpected(file.error());
+  // A guest may have written anything into a disk.
+  if (!is_one_of(suffix_of(path), ".raw .img .vmdk .qcow2 .vhd .vhdx .vdi")) {
+    if (is_tar(open_stretch(*file))) return in_ova(*file);
+    if (is_one_of(suffix_of(path), ".ovf .vmx .conf .xml") || starts_as_descriptor(*file))
+      return described_by(*file, shelf{folder_of(path), folders});
+  }
+  auto out = of_disks({*file}, stem_of(path), folders);
+  mind_snapshots(out, path);
+  return out;
+}
+
+}  // namespace blixard::imports

@@ -1,0 +1,117 @@
+// VMware's .vmx: `key = "value"`, with keys in any case. A device counts where `NAME.present` is
+// true. Of the hundred keys about slots and versions only the number is told.
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/names.hpp"
+#include "runtime/imports/description.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+class vmx_reader {
+ public:
+  explicit vmx_reader(std::string_view text) {
+    for (const auto line : split(text, '\n'))
+      if (const auto equals = line.find('='); equals != line.npos && !line.starts_with('#'))
+        keys_[lower(trimmed(line.substr(0, equals)))] =
+            unescaped(unquoted(line.substr(equals + 1)), '|');
+  }
+
+  description read() {
+    out_.kind = "vmx";
+    out_.name = take("displayname");
+    out_.notes = take("annotation");
+    out_.is_windows = lower(take("guestos")).starts_with("win");
+    out_.vcpus = keys_.contains("numvcpus") ? out_.number("numvcpus", take("numvcpus")) : 1;
+    if (keys_.contains("memsize"))
+      out_.memory_bytes = out_.number("memsize", take("memsize"), 1 << 20);
+    out_.set_vmware_uuid(take("uuid.bios"), amount(take("virtualhw.version")).value_or(0));
+    const auto uefi = is_on("uefi.secureboot.enabled") ? firmware::secure : firmware::uefi;
+    out_.starts_by = lower(take("firmware")) == "efi" ? uefi : firmware::bios;
+    if (!take("encryption.keysafe").empty())
+      out_.stop("the VM is encrypted", "in VMware, remove its TPM and decrypt it");
+    if (!take("checkpoint.vmstate").empty())
+      out_.warn("the VM is suspended: its disks are as after a power cut",
+                "resume it in VMware, and shut it down");
+    for (const auto& device : devices()) read_device(device);
+    if (!keys_.empty()) out_.lose("other settings", std::to_string(keys_.size()), "VMware's own");
+    return std::move(out_);
+  }
+
+ private:
+  /// What is left in the end was not looked at.
+  std::string take(const std::string& key) {
+    auto found = keys_.extract(key);
+    return found ? std::move(found.mapped()) : std::string{};
+  }
+  bool is_on(const std::string& key) { return lower(take(key)) == "true"; }
+
+  /// By their numbers, the disk that it boots from first.
+  std::vector<std::string> devices() {
+    constexpr std::string_view present = ".present";
+    std::vector<std::string> out;
+    for (const auto& [key, value] : keys_)
+      if (key.ends_with(present) && lower(value) == "true")
+        out.push_back(key.substr(0, key.size() - present.size()));
+    std::ranges::sort(out, natural_less);
+    const auto order = lower(take("bios.hddorder"));
+    const auto first =
+        std::ranges::find(out, trimmed(std::string_view{order}.substr(0, order.find(','))));
+    if (first != out.end()) std::rotate(out.begin(), first, first + 1);
+    return out;
+  }
+
+  void read_device(const std::string& device) {
+    (void)take(device + ".present");
+    const auto kind = without_number(std::string_view{device}.substr(0, device.find(':')));
+    const bool is_storage = is_one_of(kind, "scsi sata nvme ide");
+    if (is_storage && contains(device, ":"))
+      read_drive(device);
+    else if (is_storage)
+      out_.translate(device, take(device + ".virtualdev"), "as every VM here");
+    else if (kind == "ethernet")
+      read_card(device);
+    else if (kind == "vtpm")
+      out_.has_tpm = true;
+    else if (kind == "pcipassthru")
+      out_.lose_device_of_host(device + " " + take(device + ".id"));
+    else if (kind == "sharedfolder")
+      out_.lose("shared folder", take(device + ".hostpath"));
+    else if (!is_one_of(kind, "pcibridge vmci hpet usb ehci usb_xhci svga"))
+      out_.lose(device, take(device + ".filename"));
+  }
+
+  void read_drive(const std::string& slot) {
+    const auto file = take(slot + ".filename");
+    const auto type = lower(take(slot + ".devicetype"));
+    if (contains(type, "cdrom") || lower(file).ends_with(".iso")) return out_.lose_cd(file);
+    if (contains(type, "passthru")) return out_.lose_device_of_host(slot + " " + file);
+    if (lower(take(slot + ".sharing")) == "multi-writer")
+      out_.warn("other VMs write to " + file + ", too", "here it would be this VM's alone");
+    out_.disks.push_back({.slot = as_utf8(slot), .file = {.names = {file}}});
+  }
+
+  void read_card(const std::string& card) {
+    const auto fixed = take(card + ".address");
+    const auto generated = take(card + ".generatedaddress");
+    const bool is_fixed = lower(take(card + ".addresstype")) == "static" || generated.empty();
+    std::string network;
+    for (const auto* key : {".connectiontype", ".vnet", ".dvs.portgroupid", ".networkname"})
+      if (auto name = take(card + key); !name.empty()) network = std::move(name);
+    out_.add_card(is_fixed ? fixed : generated, take(card + ".virtualdev"), network);
+  }
+
+  std::map<std::string, std::string> keys_;
+  description out_;
+};
+
+}  // namespace
+
+description read_vmx(std::string_view text) { return vmx_reader{text}.read(); }
+
+}  // namespace blixard::imports

@@ -1,0 +1,62 @@
+#include "runtime/imports/xml.hpp"
+
+#include <algorithm>
+#include <string>
+
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+std::string_view without_prefix(std::string_view name) { return name.substr(name.rfind(':') + 1); }
+
+}  // namespace
+
+std::string_view name_of(pugi::xml_node node) { return without_prefix(node.name()); }
+
+std::string_view attribute(pugi::xml_node node, std::string_view name) {
+  for (const auto one : node.attributes())
+    if (without_prefix(one.name()) == name) return trimmed(one.value());
+  return {};
+}
+
+pugi::xml_node child(pugi::xml_node node, std::string_view name) {
+  return node.find_child([&](pugi::xml_node one) { return name_of(one) == name; });
+}
+
+std::string_view text_in(pugi::xml_node node, std::string_view name) {
+  return trimmed(child(node, name).child_value());
+}
+
+std::vector<pugi::xml_node> all_below(pugi::xml_node node, std::string_view names) {
+  const auto wanted = split(names, ' ');
+  std::vector<pugi::xml_node> out;
+  (void)node.find_node([&](pugi::xml_node one) {  // which does not recurse, however deep it goes
+    if (std::ranges::count(wanted, name_of(one)) != 0) out.push_back(one);
+    return false;
+  });
+  return out;
+}
+
+tl::expected<description, error> read_xml(const std::string& text) {
+  const auto no = [](std::string why, std::string hint = {}) {
+    return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
+  };
+  pugi::xml_document document;
+  const auto parsed = document.load_buffer(
+      text.data(), text.size(), pugi::parse_default | pugi::parse_doctype, pugi::encoding_utf8);
+  if (!parsed) {
+    const auto before = std::string_view{text}.substr(0, static_cast<std::size_t>(parsed.offset));
+    return no("is damaged in line " + std::to_string(std::ranges::count(before, '\n') + 1) + ": " +
+              lower(parsed.description()));
+  }
+  if (document.find_child([](pugi::xml_node one) { return one.type() == pugi::node_doctype; }))
+    return no("has a DOCTYPE, by which XML can name other files",
+              "no hypervisor writes one: remove it, and the entities that it declares");
+  const auto root = document.document_element();
+  if (name_of(root) == "Envelope") return read_ovf(root);
+  if (name_of(root) == "domain") return read_libvirt(root);
+  return no("is XML, but neither an OVF nor a domain of libvirt");
+}
+
+}  // namespace blixard::imports

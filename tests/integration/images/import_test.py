@@ -1,0 +1,172 @@
+#!/usr/bin/env python3
+"""`vm import`: disks of every format arrive byte for byte, a VM keeps its identity and starts, and what cannot
+work is said before anything is copied. All sources are made here, with qemu-img and swtpm."""
+import hashlib
+import pathlib
+import shutil
+import socket
+import subprocess
+import sys
+import tarfile
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import counting_disk  # noqa: E402
+import efi_guest  # noqa: E402
+from harness import SharedCluster, eventually, main, run  # noqa: E402
+
+MIB = 1 << 20
+MAC, UUID = "00:50:56:aa:01:02", "564d0102-0304-0506-0708-090a0b0c0d0e"
+OVF = f"""<Envelope>
+ <References><File id="a" href="data.vmdk"/><File id="b" href="system.vmdk"/></References>
+ <DiskSection><Disk diskId="a" fileRef="a" capacity="{2 * MIB}"/><Disk diskId="b" fileRef="b" capacity="{MIB}"/>
+ </DiskSection>
+ <VirtualSystem><Name>Web Server</Name><VirtualHardwareSection>
+  <Item><ResourceType>3</ResourceType><VirtualQuantity>1</VirtualQuantity></Item>
+  <Item><ResourceType>4</ResourceType><VirtualQuantity>32</VirtualQuantity></Item>
+  <Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/a</HostResource></Item>
+  <Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/b</HostResource></Item>
+  <Item><ResourceType>10</ResourceType><Address>{MAC}</Address><Connection>VM Network</Connection></Item>
+  <Item><ResourceType>35</ResourceType><ElementName>Sound</ElementName></Item>
+  <Config key="uuid" value="{UUID}"/>
+ </VirtualHardwareSection></VirtualSystem>
+</Envelope>"""
+
+
+def setUpModule():
+    if shutil.which("qemu-system-x86_64") is None:
+        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+
+
+def sha256(data):
+    return hashlib.sha256(data).hexdigest()
+
+
+def make_tpm(volume):
+    """As Proxmox keeps it."""
+    ours, its = socket.socketpair()
+    with ours, its:
+        ours.sendall(b"\0\0\0\3")  # shut down
+        subprocess.run(["swtpm", "socket", "--tpm2", "--ctrl", f"type=unixio,clientfd={its.fileno()}", "--flags",
+                        "not-need-init,startup-clear", "--tpmstate", f"backend-uri=file://{volume}"],
+                       pass_fds=[its.fileno()], check=True)
+
+
+class Import(SharedCluster):
+    flags = ("--backend", "qemu", "--disk", "10G", "--memory", "4G", "--vcpus", "8")
+
+    def shell(self, commands):
+        subprocess.run(["sh", "-ec", commands], cwd=self.folder, check=True, stdout=subprocess.DEVNULL)
+
+    def imported(self, file, *words):
+        return self.nodes.ok("vm", "import", str(self.folder / file), *words)
+
+    def refused(self, file, *words):
+        code, answer = self.nodes.ctl("vm", "import", str(self.folder / file), *words)
+        self.assertNotEqual(code, 0, answer)
+        return answer["error"]["message"]
+
+    def files_of(self, vm):
+        """What its disks begin as."""
+        hashes = [file["sha256"] for file in self.nodes.ok("image", "show", vm["base_image"])["files"]]
+        return [(self.nodes[0].data / "images" / name).read_bytes() for name in hashes]
+
+    def first_words(self, name, guest):
+        self.nodes.ok("vm", "start", name)
+        self.addCleanup(self.nodes.ok, "vm", "delete", name, "--force", "--now")
+
+        def said():
+            code, answer = self.nodes.ctl("vm", "logs", name, "-n", "10000")
+            return code == 0 and guest.said(answer["result"]["lines"])
+        return eventually(lambda: f"{name} counts: {self.nodes.ctl('vm', 'show', name)}", said)[0]
+
+    def test_each_format_arrives_as_the_disk_that_it_holds(self):
+        disk = counting_disk.image() + bytes(MIB) + self.random.randbytes(2 * MIB)
+        (self.folder / "disk.raw").write_bytes(disk)
+        (self.folder / "first.raw").write_bytes(disk[:MIB])
+        (self.folder / "last.raw").write_bytes(disk[2 * MIB:])
+        (self.folder / "parts.vmdk").write_text('createType="custom"\nRW 2048 SPARSE "first-s001.vmdk"\nRW 2048 ZERO\n'
+                                                'RW 2048 FLAT "disk.raw" 4096\nRW 2048 FLAT "last.raw" 2048\n')
+        self.shell("""
+            make() { qemu-img convert -f raw -O "$@"; }
+            make vmdk disk.raw sparse.vmdk; make vmdk -o subformat=streamOptimized disk.raw stream.vmdk
+            make vmdk -o subformat=monolithicFlat disk.raw esxi.vmdk
+            make vmdk -o subformat=twoGbMaxExtentSparse first.raw first.vmdk
+            make vhdx -o block_size=1M disk.raw hyperv.vhdx; make vdi disk.raw box.vdi
+            make vpc -o force_size disk.raw dynamic.vhd; make vpc -o force_size,subformat=fixed disk.raw fixed.vhd
+            make qcow2 -c first.raw base.qcow2; make qcow2 -B base.qcow2 -F qcow2 disk.raw chain.qcow2""")
+        for file in ("sparse.vmdk", "stream.vmdk", "esxi.vmdk", "parts.vmdk", "hyperv.vhdx", "box.vdi", "dynamic.vhd",
+                     "fixed.vhd", "chain.qcow2"):
+            with self.subTest(file):
+                vm = self.imported(file)
+                self.assertEqual((vm["name"], vm["desired"]), (file.split(".")[0], "stopped"))
+                self.assertEqual([sha256(data) for data in self.files_of(vm)], [sha256(disk)])
+
+    def pack(self, name, checksum):
+        (self.folder / "web.mf").write_text(f"SHA256(system.vmdk)= {checksum}\r\n")
+        with tarfile.open(self.folder / name, "w") as archive:
+            for member in ("web.ovf", "web.mf", "data.vmdk", "system.vmdk"):
+                archive.add(self.folder / member, member)
+        return (self.folder / name).read_bytes()
+
+    def test_an_ova_is_told_first_and_then_starts_as_the_machine_that_it_was(self):
+        (self.folder / "web.ovf").write_text(OVF, encoding="utf-16")
+        (self.folder / "system.raw").write_bytes(counting_disk.image(100))
+        self.shell("qemu-img convert -O vmdk -o subformat=streamOptimized system.raw system.vmdk\n"
+                   "qemu-img create -f vmdk data.vmdk 2M")
+        self.pack("damaged.ova", sha256(b"another"))
+        source = self.pack("web.ova", sha256((self.folder / "system.vmdk").read_bytes()))
+        before = self.nodes.ok("image", "list"), sorted((self.nodes[0].data / "images").glob("*-*"))
+
+        code, out, err = run("ctl", "--connect", self.nodes[0].address, "vm", "import", self.folder / "web.ova",
+                             "--check")
+        self.assertEqual(code, 1, err)
+        self.assertRegex(out, f"(?s)taken +MAC of card 1 +{MAC}.*lost +Sound.*problem: .* which network")
+        report = self.imported("web.ova", "--check", "--network", "default", "--memory", "64M")
+        self.assertIn({"fate": "translated", "what": "memory", "was": "32M", "becomes": "64M"}, report["rows"])
+        self.assertIn("no network 'lab'", self.refused("web.ova", "--network", "lab"))
+        self.assertIn("no node can take", self.refused("web.ova", "--network", "default", "--memory", "1T"))
+        self.assertIn("system.vmdk does not have the checksum", self.refused("damaged.ova", "--network", "default"))
+        self.assertEqual((self.nodes.ok("image", "list"), sorted((self.nodes[0].data / "images").glob("*-*"))), before)
+
+        vm = self.imported("web.ova", "--network", "default")
+        self.assertEqual((vm["name"], vm["uuid"], vm["nics"][0]["mac"]), ("web-server", UUID, MAC))
+        self.assertEqual([(d["name"], d["bytes"]) for d in vm["disks"]][1], ("web-server-disk2", 2 * MIB))
+        self.assertIn(f"has the MAC address {MAC}", self.refused("web.ova", "twin", "--network", "default"))
+        twin = self.imported("web.ova", "twin", "--network", "default", "--new-identity")
+        self.assertNotIn(MAC, str(twin))
+        self.assertEqual(self.first_words("web-server", counting_disk), 101)
+        pid = eventually("it runs", lambda: self.nodes.ok("vm", "show", "web-server")["pid"])
+        self.assertIn(f"-uuid\0{UUID}\0", pathlib.Path(f"/proc/{pid}/cmdline").read_text())
+        self.assertEqual((self.folder / "web.ova").read_bytes(), source)
+
+    def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry(self):
+        efi_guest.need()
+        efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), "/EFI/debian/grubx64.efi")
+        self.shell("qemu-img convert -O vhdx -o block_size=1M disk.raw installed.vhdx")
+        self.imported("installed.vhdx", "--memory", "128M", "--vcpus", "1")
+        self.assertEqual(self.first_words("installed", efi_guest), 1)
+
+    def test_variables_and_tpm_of_proxmox_come_along(self):
+        efi_guest.need()
+        if shutil.which("swtpm") is None:
+            self.skipTest("swtpm is not installed")
+        (self.folder / "pve").mkdir()
+        (self.folder / "pve/vm-1-disk-0").write_bytes(counting_disk.image())
+        self.shell("cd pve; cp /usr/share/OVMF/OVMF_VARS_4M.ms.fd vm-1-disk-1; truncate -s 4M vm-1-disk-1 vm-1-disk-2")
+        make_tpm(self.folder / "pve/vm-1-disk-2")
+        (self.folder / "1.conf").write_text(
+            "name: mail\nbios: ovmf\nscsi0: lvm:vm-1-disk-0,iops=200\nusb0: host=0529:0001\n"
+            "efidisk0: lvm:vm-1-disk-1,efitype=4m,pre-enrolled-keys=1\ntpmstate0: lvm:vm-1-disk-2,version=v2.0\n")
+        volumes = ("--files", str(self.folder / "pve"))
+        self.assertIn("stays behind", self.refused("1.conf", *volumes))
+        self.assertIn("is not beside", self.refused("1.conf", "--accept-loss"))
+        _, firmware = self.files_of(self.imported("1.conf", *volumes, "--accept-loss"))
+        self.assertIn(b"Microsoft Corporation UEFI CA 2011", firmware[:MIB])
+        length = int.from_bytes(firmware[MIB + 16:MIB + 20], "little")
+        self.assertGreater(length, 1000)
+        self.assertIn(firmware[MIB + 24:][:length], (self.folder / "pve/vm-1-disk-2").read_bytes())
+
+
+if __name__ == "__main__":
+    main()

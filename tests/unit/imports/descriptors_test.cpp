@@ -1,0 +1,187 @@
+// Claims about descriptors: what each kind says is found, however its file was saved.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <iconv.h>
+
+#include <string>
+#include <vector>
+
+#include "messages/uuid.hpp"
+#include "runtime/base/hex.hpp"
+#include "runtime/imports/description.hpp"
+#include "tests/unit/imports/samples.hpp"
+
+namespace blixard::imports {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::Not;
+
+constexpr std::uint64_t mebibyte = 1 << 20;
+
+std::string replaced(std::string_view text, std::string_view what, std::string_view by) {
+  std::string out{text};
+  for (auto at = out.find(what); at != std::string::npos; at = out.find(what, at + by.size()))
+    out.replace(at, what.size(), by);
+  return out;
+}
+
+std::string encoded(std::string text, const char* as) {
+  std::string out(4 * text.size(), '\0');
+  auto* from = text.data();
+  auto* to = out.data();
+  auto left = text.size();
+  auto room = out.size();
+  auto* const converter = ::iconv_open(as, "UTF-8");
+  EXPECT_EQ(::iconv(converter, &from, &left, &to, &room), 0U);
+  ::iconv_close(converter);
+  return out.substr(0, out.size() - room);
+}
+
+std::vector<std::string> lost(const description& d) {
+  std::vector<std::string> out;
+  for (const auto& r : d.remarks)
+    if (r.is_lost) out.push_back(r.what + ": " + r.was);
+  return out;
+}
+
+std::string all_of(const description& d) {
+  auto out = d.name + d.notes + d.uuid + std::to_string(d.vcpus) + std::to_string(d.memory_bytes);
+  for (const auto& disk : d.disks)
+    for (const auto& name : disk.file.names) out += name + std::to_string(disk.iops);
+  for (const auto& card : d.cards) out += card.mac + card.network;
+  for (const auto& r : d.remarks) out += r.what + r.was;
+  for (const auto& p : d.problems) out += p.message;
+  return out;
+}
+
+TEST(descriptors, an_ovf_of_vmware_is_read_in_its_default_size) {
+  const auto d = describe(samples::ovf).value();
+  EXPECT_EQ(d.name, "Büro € 1");
+  EXPECT_EQ(d.vcpus, 4U);
+  EXPECT_EQ(d.memory_bytes, 8192 * mebibyte);
+  EXPECT_EQ(d.starts_by, firmware::secure);
+  EXPECT_TRUE(d.is_windows && d.has_tpm);
+  EXPECT_EQ(uuid_text(d.uuid), "02014d56-0403-0605-0708-090a0b0c0d0e") << "as its guest read it";
+  ASSERT_EQ(d.disks.size(), 2U);
+  EXPECT_EQ(d.disks[0].file.names.front(), "Büro-disk1.vmdk");
+  EXPECT_EQ(d.disks[0].bytes, 40 * 1024 * mebibyte);
+  EXPECT_THAT(d.disks[1].file.names, IsEmpty());
+  EXPECT_EQ(hex_of(d.cards.at(0).mac), "005056aa0102");
+  EXPECT_THAT(lost(d), ElementsAre("Sound: "));
+  EXPECT_TRUE(d.problems.empty());
+}
+
+TEST(descriptors, an_ovf_of_virtualbox_has_its_identity_in_a_part_of_its_own) {
+  const auto d = describe(samples::virtualbox).value();
+  EXPECT_EQ(d.name, "box");
+  EXPECT_EQ(d.memory_bytes, 1024 * mebibyte);
+  EXPECT_EQ(d.starts_by, firmware::uefi);
+  EXPECT_EQ(uuid_text(d.uuid), "11111111-2222-3333-4444-555555555555");
+  ASSERT_EQ(d.cards.size(), 1U);
+  EXPECT_EQ(hex_of(d.cards[0].mac), "080027abcdef");
+  EXPECT_EQ(d.disks.size(), 1U);
+}
+
+TEST(descriptors, a_vmx_has_the_devices_that_are_present) {
+  const auto d = describe(samples::vmx).value();
+  EXPECT_EQ(d.notes, "say \"hello\"\ntwice");
+  EXPECT_EQ(d.vcpus, 1U);
+  EXPECT_EQ(d.starts_by, firmware::bios);
+  EXPECT_EQ(uuid_text(d.uuid), "564d0102-0304-0506-0708-090a0b0c0d0e") << "before version 13";
+  ASSERT_EQ(d.disks.size(), 2U);
+  EXPECT_THAT(d.disks[0].file.names, ElementsAre("system.vmdk"));
+  EXPECT_THAT(d.disks[1].file.names, ElementsAre("C:\\VMs\\Büro.vmdk"));
+  EXPECT_EQ(hex_of(d.cards.at(0).mac), "000c290c0d0e");
+  EXPECT_THAT(lost(d), ElementsAre("CD drive: debian.iso", "other settings: 4"));
+}
+
+TEST(descriptors, proxmox_is_read_up_to_its_snapshots) {
+  const auto d = describe(samples::proxmox).value();
+  EXPECT_EQ(d.notes, "Büro: mail");
+  EXPECT_EQ(d.vcpus, 6U);
+  EXPECT_EQ(d.memory_bytes, 4096 * mebibyte);
+  EXPECT_EQ(d.starts_by, firmware::secure);
+  EXPECT_EQ(d.variables.names.at(0), "vm-104-disk-0");
+  EXPECT_EQ(d.tpm_state.names.at(0), "vm-104-disk-3");
+  ASSERT_EQ(d.disks.size(), 2U);
+  EXPECT_EQ(d.disks[0].slot, "virtio1");
+  EXPECT_EQ(d.disks[0].bandwidth, 3 * mebibyte / 2);
+  EXPECT_EQ(d.disks[1].iops, 150U);
+  ASSERT_EQ(d.cards.size(), 2U);
+  EXPECT_EQ(d.cards[0].network, "vmbr0, VLAN 20");
+  EXPECT_EQ(hex_of(d.cards[0].mac + d.cards[1].mac), "bc2411010203bc2411010204");
+  EXPECT_THAT(lost(d), ElementsAre("snapshots: [before]", "CD drive: local:iso/debian.iso",
+                                   "cipassword: ", "device of its host: hostpci0 0000:01:00"));
+  EXPECT_THAT(all_of(d), Not(HasSubstr("secret")));
+  EXPECT_TRUE(d.problems.at(0).is_acceptable);
+}
+
+TEST(descriptors, libvirt_has_what_is_current_and_guesses_no_format) {
+  const auto d = describe(samples::libvirt).value();
+  EXPECT_EQ(d.vcpus, 2U);
+  EXPECT_EQ(d.memory_bytes, 2048 * mebibyte);
+  EXPECT_EQ(d.starts_by, firmware::uefi) << "its variables began without keys";
+  ASSERT_EQ(d.disks.size(), 2U);
+  EXPECT_EQ(d.disks[0].slot, "vdb");
+  EXPECT_EQ(d.disks[0].iops, 500U);
+  EXPECT_EQ(d.disks[1].file.format, "raw");
+  EXPECT_THAT(d.tpm_state.names.at(0), HasSubstr("555555555555/tpm2/tpm2-00.permall"));
+  EXPECT_FALSE(d.has_watchdog);
+  EXPECT_THAT(lost(d), ElementsAre("cputune: "));
+}
+
+TEST(descriptors, say_the_same_however_they_were_saved) {
+  for (const auto sample : {samples::ovf, samples::vmx, samples::proxmox, samples::libvirt}) {
+    const auto expected = all_of(describe(sample).value());
+    const auto windows = replaced(sample, "\n", " \r\n");
+    for (const auto& saved :
+         {windows, replaced(sample, "\n", "\r"), "\xef\xbb\xbf" + windows,
+          "\n\n" + windows + "\x1a", std::string{sample.substr(0, sample.size() - 1)},
+          encoded(windows, "WINDOWS-1252"), encoded("\ufeff" + windows, "UTF-16LE"),
+          encoded("\ufeff" + windows, "UTF-16BE"), encoded(windows, "UTF-16LE")}) {
+      const auto got = describe(saved);
+      ASSERT_TRUE(got) << got.error().message << ": " << saved;
+      EXPECT_EQ(all_of(*got), expected) << saved;
+    }
+  }
+}
+
+TEST(descriptors, that_cannot_be_used_say_why) {
+  const auto why = [](const std::string& text) {
+    const auto d = describe(text);
+    return !d ? d.error().message : d->problems.empty() ? "" : d->problems.front().message;
+  };
+  const std::string domain{samples::libvirt};
+  EXPECT_THAT(why("<!DOCTYPE d [<!ENTITY e SYSTEM 'file:other'>]>" + domain), HasSubstr("DOCTYPE"));
+  EXPECT_THAT(why(replaced(domain, "</os>", "</so>")), HasSubstr("damaged in line 5"));
+  EXPECT_THAT(why(replaced(domain, "2097152", "2G")), HasSubstr("memory is '2G'"));
+  EXPECT_THAT(why(replaced(domain, "2097152", "9007199254740993")), HasSubstr("no usable number"));
+  EXPECT_THAT(why(replaced(domain, "02:03'", "02'")), HasSubstr("not a MAC address"));
+  EXPECT_THAT(why(replaced(samples::ovf, "2^20", "2^99")), HasSubstr("unknown unit"));
+  EXPECT_THAT(why(replaced(samples::ovf, "</Envelope>", "<VirtualSystem/></Envelope>")),
+              HasSubstr("2 VMs"));
+  EXPECT_THAT(why("encryption.keySafe = \"x\""), HasSubstr("encrypted"));
+  EXPECT_THAT(why("ostype: debian\nrootfs: local:1"), HasSubstr("container"));
+  EXPECT_THAT(why("ostype: l26\narch: aarch64"), HasSubstr("its processor is aarch64"));
+  EXPECT_THAT(why("Not Found"), HasSubstr("describes no VM"));
+  EXPECT_THAT(why(domain + std::string(descriptor_max_bytes, ' ')), HasSubstr("too large"));
+}
+
+TEST(descriptors, have_limits) {
+  std::string text = "ostype: l26\n";
+  for (int i = 0; i < 200; ++i)
+    text += "net" + std::to_string(i) + ": e1000\nusb" + std::to_string(i) + ": 1\n";
+  const auto d = describe(text).value();
+  EXPECT_EQ(d.cards.size(), cards_max);
+  EXPECT_EQ(d.remarks.size(), remarks_max);
+  ASSERT_EQ(d.problems.size(), remarks_max);
+  EXPECT_FALSE(d.problems.back().is_acceptable) << "it has no disk";
+  for (std::size_t i = 0; i <= disks_max; ++i) text += "scsi" + std::to_string(i) + ": a:b\n";
+  EXPECT_THAT(describe(text).error().message, HasSubstr("16 disks"));
+}
+
+}  // namespace
+}  // namespace blixard::imports

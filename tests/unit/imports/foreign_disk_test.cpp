@@ -1,0 +1,90 @@
+// Claims about a node that gets files from a client which has checked nothing: none of them makes
+// `qemu-img` read another file of the node.
+#include "runtime/images/foreign_disk.hpp"
+
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "tests/unit/imports/disks.hpp"
+
+namespace blixard::images {
+namespace {
+
+using ::testing::HasSubstr;
+
+struct foreign_disk : imports::with_disks {
+  static constexpr std::uint64_t bytes = 1 << 20;
+  const std::string zeroes = std::string(bytes, '\0');
+
+  void SetUp() override {
+    with_disks::SetUp();
+    put("secret", std::string(bytes, 's'));
+  }
+  /// The disk, or why there is none. Each file is in `format`.
+  std::string made_of(const std::vector<std::string>& layers, const std::string& format) {
+    pb::ForeignDisk disk;
+    auto& extent = *disk.add_extents();
+    extent.set_bytes(bytes);
+    std::vector<foreign_upload> uploads;
+    for (const auto& name : layers) {
+      auto& file = *extent.add_layers();
+      file.set_place(static_cast<std::uint32_t>(uploads.size()));
+      file.set_format(format);
+      uploads.push_back({at(name), name});
+    }
+    const auto made = make_raw(disk, uploads, at("made"), [] { return true; });
+    return made ? read_file(at("made")).value() : made.error().message;
+  }
+  /// Without which the tests would show nothing.
+  void leaks_by_itself(const std::string& name) {
+    shell("qemu-img convert -O raw " + name + " leaked; cmp leaked secret");
+  }
+};
+
+TEST_F(foreign_disk, a_vmdk_that_names_extents_is_refused) {
+  const auto text =
+      "# Disk DescriptorFile\nversion=1\nCID=1\nparentCID=ffffffff\n"
+      "createType=\"monolithicFlat\"\nRW 2048 FLAT \"" +
+      at("secret") + "\" 0\n";
+  put("text", text);
+  leaks_by_itself("text");
+  EXPECT_THAT(made_of({"text"}, "vmdk"), HasSubstr("is not the vmdk"));
+  shell("qemu-img create -f vmdk hollow 1M");
+  patch("hollow", 12, zeroes.substr(0, 8));
+  patch("hollow", 512, text + zeroes.substr(0, 512));
+  leaks_by_itself("hollow");
+  EXPECT_THAT(made_of({"hollow"}, "vmdk"), HasSubstr("names other files"));
+}
+
+TEST_F(foreign_disk, the_parent_of_a_vmdk_is_never_opened) {
+  shell("qemu-img convert -O vmdk secret parent; qemu-img create -f vmdk -F vmdk -b parent child");
+  leaks_by_itself("child");
+  EXPECT_THAT(made_of({"child"}, "vmdk"), HasSubstr("only the changes"));
+  patch("child", 28, zeroes.substr(0, 16));  // says that it has no text, which QEMU reads anyway
+  leaks_by_itself("child");
+  EXPECT_TRUE(made_of({"child"}, "vmdk") == zeroes);
+}
+
+TEST_F(foreign_disk, a_qcow2_is_based_on_what_was_uploaded_whatever_it_names) {
+  shell("qemu-img create -f qcow2 -F raw -b $PWD/secret top; qemu-img create -f qcow2 base 1M");
+  leaks_by_itself("top");
+  EXPECT_THAT(made_of({"top"}, "qcow2"), HasSubstr("not based on what was uploaded"));
+  EXPECT_TRUE(made_of({"top", "base"}, "qcow2") == zeroes);
+  shell("qemu-img create -f qcow2 -o data_file=$PWD/data,data_file_raw=on far 1M; cp secret data");
+  leaks_by_itself("far");
+  EXPECT_THAT(made_of({"far"}, "qcow2"), HasSubstr("in another file"));
+  EXPECT_THAT(made_of({"top"}, "json"), HasSubstr("has the format"));
+}
+
+TEST_F(foreign_disk, that_was_cut_short_is_not_filled_with_zeroes) {
+  for (const std::string format : {"qcow2", "vmdk", "vhdx"}) {
+    const auto* blocks = format == "vhdx" ? " -o block_size=1M" : "";
+    shell("qemu-img convert -O " + format + blocks + " secret cut; truncate -s -512K cut");
+    EXPECT_THAT(made_of({"cut"}, format).substr(0, 99), HasSubstr("cut is incomplete")) << format;
+  }
+}
+
+}  // namespace
+}  // namespace blixard::images
