@@ -161,8 +161,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
     spec.mutable_first_boot();
   fill_defaults(spec, w.level());
   // What is put back from a backup has the devices that it had.
-  if (w.level() >= screens_level && !image.passing() && !create.has_restored() &&
-      !decide_screen(spec, answer))
+  if (w.level() >= screens_level && !create.has_restored() && !decide_screen(spec, answer))
     return false;
   if (returns) former.leave_to_others(spec);
   const auto no = [&](errc code, std::string why, std::string hint = {}) {

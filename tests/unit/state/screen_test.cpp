@@ -32,6 +32,9 @@ TEST_F(screens, are_for_new_vms_that_boot_from_a_disk) {
   ASSERT_EQ(create("usual", ""), "");
   ASSERT_EQ(create("linux", "qemu { kernel: '/k' disk_image: '/c.raw' }"), "");
   for (const char* name : {"blind", "usual", "linux"}) EXPECT_FALSE(f.vm(name).spec().screen());
+  ASSERT_EQ(does("vm_create { spec { name: 'old' qemu { disk_image: '/d.raw' } } restored {} }"),
+            "");
+  EXPECT_FALSE(shows("old")) << "it had none when its backup was taken";
 }
 
 TEST_F(screens, are_refused_to_kernels_and_processes) {
