@@ -1,5 +1,4 @@
-// VMs: commands, queries, lists. What a command does by desired state and phase is a table in
-// README.md.
+// VMs: commands, queries, lists. README.md has a table of what a command does in each phase.
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format_lite.h>
 
