@@ -468,14 +468,12 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
   return true;
 }
 
-bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
-                 pb::Answer& /*answer*/) {
-  if (w.level() < own_system_level || image.passing())
-    return true;  // that of a backup does as it did
+void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
+  if (w.level() < own_system_level || image.passing()) return;  // that of a backup does as it did
   take_tpm_and_windows(spec, image.source());
   // A kernel or a file of the user's is a system of its own, too.
   spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
-  if (spec.image().empty() || spec.boots_own_disk()) return true;
+  if (spec.image().empty() || spec.boots_own_disk()) return;
   if (image.has_source()) {
     const auto& source = image.source();
     const bool has_append = !spec.qemu().append().empty();
@@ -484,11 +482,10 @@ bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
     if (!source.append().empty() && !has_append) spec.mutable_qemu()->set_append(source.append());
     spec.set_boots_own_disk(!source.kernel().empty() || image.firmware() == pb::FIRMWARE_BIOS ||
                             image.firmware() == pb::FIRMWARE_BOTH);
-    return true;
+    return;
   }
   // Without a system it is a disk of data.
   spec.set_boots_own_disk(image.firmware() != pb::FIRMWARE_NONE);
-  return true;
 }
 
 void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image) {

@@ -20,9 +20,8 @@ namespace blixard::state {
                                  pb::Image& found, pb::Answer& answer);
 
 /// What a VM that begins as that image boots: as the VM that a snapshot was taken of, else what is
-/// on its disk. False: there is nothing that a VM could boot, as the answer says.
-[[nodiscard]] bool decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
-                               pb::Answer& answer);
+/// on its disk.
+void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
 
 /// The new VM's own disk begins as the image's first file. Each further one becomes another disk,
 /// whose name says of which VM it is: `data` of a clone called web2 is `data-web2`. One of a backup

@@ -153,7 +153,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (w.level() != 0) spec.clear_attached_bytes();
   pb::Image image;
   if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
-  if (!decide_boot(w, spec, image, answer)) return false;
+  decide_boot(w, spec, image);
   if (!give_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
   // What is put back from a backup has had its first boot.
