@@ -152,6 +152,17 @@ void on_network(const tables& t, const std::string& name, std::string_view tenan
                       "an admin of '*' can open one to the tenant: see `help network set`"));
 }
 
+/// A chosen address may be that of any machine of that LAN, also of its router.
+void with_mac_on(const tables& t, const std::string& name, judge& j) {
+  const auto network = network_of(t, name.empty() ? default_network : name);
+  if (network && !network->bridge().empty())
+    j.takes(pb::ROLE_OPERATOR, everywhere, "--mac on a LAN");
+}
+
+bool has_chosen_mac(const pb::VmSpec& spec) {
+  return std::ranges::any_of(spec.nics(), [](const auto& nic) { return !nic.mac().empty(); });
+}
+
 void vm_is_seen(std::string_view tenant, const std::string& name, judge& j) {
   if (j.has().sees(tenant_or_default(tenant))) return;
   pb::Answer none;
@@ -185,7 +196,8 @@ void admin_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
 }
 
 void vm_create(const tables& t, const pb::Command& c, judge& j) {
-  const auto& spec = (c.has_vm_check() ? c.vm_check().create() : c.vm_create()).spec();
+  const auto& create = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
+  const auto& spec = create.spec();
   const auto tenant = tenant_or_default(spec.tenant());
   j.takes(pb::ROLE_OPERATOR, tenant, "`vm create`");
   of_the_host(spec, j);
@@ -196,7 +208,12 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
       !(image->source().kernel().empty() && image->source().initrd().empty()))
     j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
   if (spec.nics().empty()) on_network(t, {}, tenant, j);
-  for (const auto& nic : spec.nics()) on_network(t, nic.network(), tenant, j);
+  for (const auto& nic : spec.nics()) {
+    on_network(t, nic.network(), tenant, j);
+    if (!nic.mac().empty()) with_mac_on(t, nic.network(), j);
+  }
+  for (const auto& had : create.restored().nics())
+    if (!had.mac().starts_with("\x02\xbc")) with_mac_on(t, had.network(), j);  // not one of ours
 }
 
 void vm_undelete(const tables& t, const pb::Command& c, judge& j) {
@@ -222,6 +239,8 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
     j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
+  if (vm && has_chosen_mac(request.spec()))
+    for (const auto& nic : vm->spec().nics()) with_mac_on(t, nic.network(), j);
   const auto& fields = request.fields();
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
     return;
@@ -231,7 +250,11 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
       on_network(t, network, tenant, j);
   };
   if (request.spec().nics().empty()) comes_to({});
-  for (const auto& nic : request.spec().nics()) comes_to(nic.network());
+  for (const auto& nic : request.spec().nics()) {
+    comes_to(nic.network());
+    if (has_chosen_mac(request.spec()) || has_chosen_mac(vm->spec()))  // which it takes along
+      with_mac_on(t, nic.network(), j);
+  }
 }
 
 /// Its node has made the files for somebody, whose rights may have ended meanwhile.

@@ -164,6 +164,7 @@ std::vector<judged> level_2() {
       {new_vm(""), in_shop},
       {new_vm("priority: 500 ports { host: 1024 guest: 22 } image: 'debian'"), in_shop},
       {new_vm("nics { network: 'shop-net' } qemu { append: 'quiet' }"), in_shop},
+      {new_vm("nics { network: 'shop-net' mac: 'RT1234' }"), in_shop},
       {new_vm("priority: 501"), operators_of_all},
       {new_vm("ports { host: 1023 guest: 22 }"), operators_of_all},
       {new_vm("publish { host: 8080 guest: 80 }"), operators_of_all},
@@ -526,6 +527,24 @@ TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
   const auto a = f.run(c);
   ASSERT_EQ(a.message(), "");
   EXPECT_NE(a.vm().uuid(), id);
+}
+
+TEST_F(locked, an_operator_of_one_tenant_chooses_no_hardware_address_on_a_lan) {
+  done("network_create { name: 'lan' bridge: 'br0' tenants: 'shop' }");
+  const auto refused = [&](const std::string& text) {
+    return may("operator-shop", text) == errc::permission_denied;
+  };
+  const auto create = [](const std::string& nic, const std::string& more = {}) {
+    return "vm_create { spec { name: 'n' tenant: 'shop' nics { " + nic + " } } " + more + " }";
+  };
+  const std::string set = "vm_set { tenant: 'shop' name: 'n' spec { nics { ";
+  EXPECT_TRUE(refused(create("network: 'lan' mac: 'RT1234'")));
+  EXPECT_TRUE(
+      refused(create("network: 'lan'", "restored { nics { network: 'lan' mac: 'RT1234' } }")));
+  EXPECT_EQ(may("operator-shop", create("network: 'shop-net' mac: 'RT1234'")), errc::ok);
+  EXPECT_TRUE(refused(set + "network: 'lan' } } fields: 22 }")) << "it would take it along";
+  done(set + "network: 'lan' } } fields: 22 }");
+  EXPECT_TRUE(refused(set + "mac: 'RT5678' } } }"));
 }
 
 TEST_F(locked, the_kernel_that_one_tenant_was_given_is_not_cloned_into_another) {
