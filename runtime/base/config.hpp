@@ -82,8 +82,8 @@ struct node_config {
   std::uint64_t copies_after_ms = 600'000;  // a node is away: others get copies of its disks
   std::map<std::string, std::string> labels;
   std::map<std::string, std::string> devices;  // for VMs, by name (device_address.hpp)
-  std::vector<std::string> backends;  // "qemu", "process"; empty: all that work here
-  std::string guest_kernel;           // of VMs that name none; empty: the built-in search path
+  std::vector<std::string> backends;           // "qemu", "process"; empty: all that work here
+  std::string guest_kernel;  // of VMs that name none; empty: the built-in search path
   std::string guest_initrd;
 
   std::string network = "auto";  // of VMs: auto | routed | off (apps/node_network.hpp)

@@ -152,6 +152,9 @@ void on_network(const tables& t, const std::string& name, std::string_view tenan
                       "an admin of '*' can open one to the tenant: see `help network set`"));
 }
 
+/// How the hardware addresses begin that the cluster gives to VMs on a LAN.
+constexpr std::string_view drawn_for_lans = "\x02\xbc";
+
 /// A chosen address may be that of any machine of that LAN, also of its router.
 void with_mac_on(const tables& t, const std::string& name, judge& j) {
   const auto network = network_of(t, name.empty() ? default_network : name);
@@ -213,7 +216,7 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
     if (!nic.mac().empty()) with_mac_on(t, nic.network(), j);
   }
   for (const auto& had : create.restored().nics())
-    if (!had.mac().starts_with("\x02\xbc")) with_mac_on(t, had.network(), j);  // not one of ours
+    if (!had.mac().starts_with(drawn_for_lans)) with_mac_on(t, had.network(), j);
 }
 
 void vm_undelete(const tables& t, const pb::Command& c, judge& j) {

@@ -69,11 +69,11 @@ struct vm_common {
   vm_facts facts;                        // about it, as kept on the disk
 
   // What there is.
-  launch_plan plan;         // of the running or last attempt; who changes what runs writes it there
-  guard_state state;        // what the guard last said
+  launch_plan plan;   // of the running or last attempt; who changes what runs writes it there
+  guard_state state;  // what the guard last said
   std::uint64_t watchdog_ms = 0;  // when that last fired; 0: never
-  bool adopting = false;    // what was found has not said yet that it lives
-  bool is_leaving = false;  // with its memory: nothing else is done with its machine meanwhile
+  bool adopting = false;          // what was found has not said yet that it lives
+  bool is_leaving = false;   // with its memory: nothing else is done with its machine meanwhile
   bool is_arriving = false;  // the same, from another node; the lifecycle does not know of it yet
 
   std::vector<vm_part*> parts;

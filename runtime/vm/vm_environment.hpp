@@ -13,7 +13,14 @@
 namespace blixard::vm {
 
 /// Which of a VM's descriptors an event is about.
-enum class fd_role : std::uint8_t { control = 1, guard = 2, qmp = 3, agent = 4, probe = 5, screen = 6 };
+enum class fd_role : std::uint8_t {
+  control = 1,
+  guard = 2,
+  qmp = 3,
+  agent = 4,
+  probe = 5,
+  screen = 6
+};
 
 /// Locks of the folders of a VM's disks, in their order: nobody else writes there.
 using claimed_disks = tl::expected<std::vector<unique_fd>, error>;
