@@ -47,7 +47,8 @@ def need():
 def loader(folder):
     built, linked = folder / "loader.o", folder / "loader.efi"
     subprocess.run(["gcc", "-xc", "-c", "-O1", "-fpic", "-ffreestanding", "-fno-stack-protector", "-mno-red-zone",
-                    "-fno-ident", "-fno-asynchronous-unwind-tables", "-o", built, "-"], input=LOADER.encode(), check=True)
+                    "-fno-ident", "-fno-asynchronous-unwind-tables", "-o", built, "-"],
+                   input=LOADER.encode(), check=True)
     subprocess.run(["ld", "-m", "i386pep", "--subsystem", "10", "-e", "start", "-s", "-o", linked, built], check=True)
     return linked
 
