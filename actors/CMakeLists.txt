@@ -17,4 +17,4 @@ set(optimized $<$<BOOL:${BLIXARD_SANITIZE}>:-O0>)  # as BLIXARD_SELDOM_RUN
 blixard_precompile(blixard_actors_pch OPTIONS ${optimized} LINK blixard_proto CAF::core
   HEADERS <caf/typed_event_based_actor.hpp> <caf/actor_system.hpp> <caf/send.hpp> ${BLIXARD_SCHEMA_HEADER})
 target_compile_options(blixard_actors PRIVATE ${optimized})
-target_precompile_headers(blixard_actors REUSE_FROM blixard_actors_pch)
+blixard_reuse(blixard_actors blixard_actors_pch)

@@ -36,9 +36,17 @@ function(blixard_links_schema result)
   set(${result} ${found} PARENT_SCOPE)
 endfunction()
 
+# blixard_reuse(TARGET NAME): it is optimized, and takes the precompiled headers of NAME. In those g++ 12 forgets where
+# <string> has turned off three warnings, which are false there (GCC's bug 64117).
+function(blixard_reuse target name)
+  target_precompile_headers(${target} REUSE_FROM ${name})
+  target_compile_options(${target} PRIVATE
+    "$<$<CXX_COMPILER_ID:GNU>:-Wno-array-bounds;-Wno-stringop-overflow;-Wno-stringop-overread>")
+endfunction()
+
 # blixard_with_schema(TARGET): it is optimized as the product, and has the schema precompiled.
 function(blixard_with_schema target)
-  target_precompile_headers(${target} REUSE_FROM blixard_pch)
+  blixard_reuse(${target} blixard_pch)
 endfunction()
 
 # blixard_with_schema_unoptimized(TARGET)
