@@ -181,7 +181,7 @@ class Records:
 
     def console(self, node, name):
         logs = node.data.glob(f"vms/{self.ids[name]}/console.log*")
-        older_first = sorted(p for p in logs if p.suffix != ".at")[::-1]
+        older_first = sorted(p for p in logs if ".at" not in p.suffixes)[::-1]
         return "".join(p.read_text(errors="replace") for p in older_first)
 
     def look(self):
