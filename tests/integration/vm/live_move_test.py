@@ -133,7 +133,7 @@ class Storm(Moves):
 
     def consoles(self):
         logs = [log for node in self.nodes for log in self.folder_on(node.number).glob("console.log*")]
-        return b"\n".join(log.read_bytes() for log in logs if log.suffix != ".at").decode(errors="replace")
+        return b"\n".join(log.read_bytes() for log in logs if ".at" not in log.suffixes).decode(errors="replace")
 
     def done(self):
         """Of all nodes. A line that a move has cut in two is left out."""

@@ -35,14 +35,30 @@ TEST(record, plan_and_state_survive_a_round_trip_with_every_field) {
   for (const auto phase :
        {guard_phase::starting, guard_phase::running, guard_phase::paused, guard_phase::exited}) {
     for (const auto by : {ended_by::itself, ended_by::command, ended_by::lease, ended_by::start}) {
-      const guard_state s{phase, 1,    2,  3, 4, 5,     "/c", "none",
-                          true,  true, by, 7, 9, "why", true, "guest-shutdown"};
+      const guard_state s{phase,
+                          1,
+                          2,
+                          3,
+                          4,
+                          5,
+                          "/c",
+                          "none",
+                          true,
+                          boot_trouble::no_loader,
+                          true,
+                          by,
+                          7,
+                          9,
+                          "why",
+                          true,
+                          "guest-shutdown"};
       const auto t = decode_state(encode(s));
       ASSERT_TRUE(t);
       EXPECT_EQ(encode(*t), encode(s));
       EXPECT_EQ(t->phase, phase);
       EXPECT_EQ(t->by, by);
       EXPECT_TRUE(t->ready);
+      EXPECT_EQ(t->trouble, boot_trouble::no_loader);
       EXPECT_EQ(t->reason, "why");
       EXPECT_TRUE(t->stopping && t->finished);
       EXPECT_EQ(t->shutdown, "guest-shutdown");

@@ -319,7 +319,8 @@ TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
 }
 
 TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
-  vm_start start{vm_, guard_, snapshots_, suspension_};
+  live_devices devices{vm_, qemu_};
+  vm_start start{vm_, guard_, snapshots_, suspension_, devices};
   vm_.files.bases = {{.disk = "a"}};
   start.begin();
   ASSERT_EQ(around_.to_make.size(), 1U);
