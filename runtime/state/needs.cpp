@@ -162,8 +162,15 @@ void with_mac_on(const tables& t, const std::string& name, judge& j) {
     j.takes(pb::ROLE_OPERATOR, everywhere, "--mac on a LAN");
 }
 
-bool has_chosen_mac(const pb::VmSpec& spec) {
-  return std::ranges::any_of(spec.nics(), [](const auto& nic) { return !nic.mac().empty(); });
+using nic_specs = google::protobuf::RepeatedPtrField<pb::NicSpec>;
+
+bool has_chosen_mac(const nic_specs& nics) {
+  return std::ranges::any_of(nics, [](const auto& nic) { return !nic.mac().empty(); });
+}
+
+/// What `vm set` changes: those of its next start.
+const nic_specs& nics_to_come(const pb::Vm& vm) {
+  return vm.next().nic_specs().empty() ? vm.spec().nics() : vm.next().nic_specs();
 }
 
 void vm_is_seen(std::string_view tenant, const std::string& name, judge& j) {
@@ -242,8 +249,8 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   const auto& check = request.spec().health();
   if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
     j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
-  if (vm && has_chosen_mac(request.spec()))
-    for (const auto& nic : vm->spec().nics()) with_mac_on(t, nic.network(), j);
+  if (vm && has_chosen_mac(request.spec().nics()))
+    for (const auto& nic : nics_to_come(*vm)) with_mac_on(t, nic.network(), j);
   const auto& fields = request.fields();
   if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
     return;
@@ -255,7 +262,7 @@ void vm_set(const tables& t, const pb::Command& c, judge& j) {
   if (request.spec().nics().empty()) comes_to({});
   for (const auto& nic : request.spec().nics()) {
     comes_to(nic.network());
-    if (has_chosen_mac(request.spec()) || has_chosen_mac(vm->spec()))  // which it takes along
+    if (has_chosen_mac(request.spec().nics()) || has_chosen_mac(nics_to_come(*vm)))  // goes along
       with_mac_on(t, nic.network(), j);
   }
 }
