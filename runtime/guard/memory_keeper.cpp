@@ -2,6 +2,7 @@
 
 #include <sys/socket.h>
 #include <unistd.h>
+#include <algorithm>
 
 #include <array>
 #include <chrono>
@@ -34,19 +35,27 @@ tl::expected<void, error> check_fit(const memory_header& saved, const memory_hea
   });
 }
 
-/// QEMU names only those nodes itself. The file of a CD may be fetched anew, and is still the same.
-bool is_cd(const std::string& node) { return node.starts_with('#'); }
+/// The file of a CD may be fetched anew, and is still the same. QEMU names its nodes itself, as it
+/// does those of backing files.
+bool is_cd(const std::string& node, const nlohmann::json& all) {
+  const auto is_backed_by_it = [&](const nlohmann::json& other) {
+    return json_text(other.dump(), "backing_file") == json_text(node, "file");
+  };
+  return json_text(node, "node-name").starts_with('#') &&
+         std::none_of(all.begin(), all.end(), is_backed_by_it);
+}
 
 }  // namespace
 
 std::vector<std::string> disk_files_in(const std::string& nodes) {
   std::vector<std::string> out;
-  for (const auto& node : nlohmann::json::parse(nodes, nullptr, false)) {
+  const auto all = nlohmann::json::parse(nodes, nullptr, false);
+  for (const auto& node : all) {
     const auto text = node.dump();
     // The guest's firmware is in its memory: the host may have a newer one by then.
     if (json_text(text, "node-name") == "uefi-code") continue;
     if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file" &&
-        !is_cd(json_text(text, "node-name")))
+        !is_cd(text, all))
       out.push_back(json_text(text, "file"));
   }
   return out;

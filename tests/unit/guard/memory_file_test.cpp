@@ -132,8 +132,10 @@ TEST_F(saved_memory, fits_only_disks_that_nobody_has_written_to) {
   EXPECT_FALSE(check_disks(header));
 }
 
-TEST(disk_files, are_those_below_all_formats_without_the_seed) {
-  EXPECT_THAT(disk_files_in(R"([{"drv": "qcow2", "node-name": "disk0", "file": "/a"},
+TEST(disk_files, are_those_below_all_formats_without_the_seed_and_cds) {
+  EXPECT_THAT(disk_files_in(R"([{"drv": "qcow2", "node-name": "disk0", "file": "/a",
+                                 "backing_file": "/base"},
+                                {"drv": "file", "node-name": "#block2", "file": "/cd"},
                                 {"drv": "file", "node-name": "disk0-file", "file": "/a"},
                                 {"drv": "file", "node-name": "#block1", "file": "/base"},
                                 {"drv": "file", "node-name": "seed-file", "file": "/seed"}])"),
