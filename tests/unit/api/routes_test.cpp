@@ -126,7 +126,7 @@ TEST(order, says_what_is_wrong) {
       {R"({"name":"a","stopped":"yes"})", "stopped is neither true nor false"},
       {R"({"name":"a","label":{"a":"b"}})", "label must be an array of texts"},
       {R"({"name":"a","wait":"done"})", "wait: \"done\" is not known"},
-      {R"({"name":"a","o":"table"})", "has no member \"o\" / it takes name, like,"},
+      {R"({"name":"a","format":"table"})", "has no member \"format\" / it takes name, like,"},
       {R"({"name":"a","restart":"alway"})", "did you mean always?"}};
   for (const auto& [body, says] : cases)
     EXPECT_THAT(refusal_of_body("/v1/vm/create", body), HasSubstr(says));

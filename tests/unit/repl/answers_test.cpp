@@ -30,7 +30,9 @@ void fill(google::protobuf::Message& m, int depth) {
         many ? r.AddUInt64(&m, &f, 1) : r.SetUInt64(&m, &f, 1);
         break;
       case FieldDescriptor::CPPTYPE_ENUM:
-        if (f.enum_type() == pb::HealthCheck::Kind_descriptor()) r.SetEnumValue(&m, &f, 1);
+        if (f.enum_type() == pb::HealthCheck::Kind_descriptor() ||
+            f.enum_type() == pb::GuestOs_descriptor())
+          r.SetEnumValue(&m, &f, 1);
         break;
       default:
         break;

@@ -196,7 +196,8 @@ TEST(parse, an_error_quotes_at_most_a_line) {
                            "vm create a --backend " + word, "vm list --phase=" + word}) {
     const auto got = parse(line);
     ASSERT_FALSE(got);
-    EXPECT_LE(got.error().message.size() + got.error().hint.size(), 250u) << got.error().message;
+    EXPECT_LE(got.error().message.size(), 160u) << got.error().message;
+    EXPECT_LE(got.error().hint.size(), 240u) << "the longest lists the verbs of `vm`";
   }
 }
 
