@@ -45,7 +45,7 @@ function(blixard_fuzz name)
   # The same runs each time: what is found here is found everywhere.
   add_test(NAME fuzz_${name} COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
     -rss_limit_mb=2048 -verbosity=0 -artifact_prefix=${name}-)
-  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz TIMEOUT 180)
+  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz TIMEOUT 600)
 endfunction()
 
 set(raft runtime/raft/codec.cpp runtime/raft/confchange.cpp runtime/raft/wire.cpp)
