@@ -7,6 +7,8 @@ endif()
 
 if(fuzzable)
   add_library(blixard_fuzz STATIC fuzz.cpp)
+  blixard_precompile(blixard_fuzz_pch HEADERS ${BLIXARD_SCHEMA_HEADER} OPTIONS -O0 -fsanitize=fuzzer-no-link
+    LINK blixard_proto)
 endif()
 
 # blixard_fuzz(NAME DECODER PATTERN ... [ALONE FILE ...] LINK lib ... RUNS n): NAME_fuzz.cpp. The sources of the decoder
@@ -40,7 +42,8 @@ function(blixard_fuzz name)
   target_link_libraries(fuzz_${name} PRIVATE blixard_fuzz ${arg_LINK})
   blixard_links_schema(schema ${arg_LINK})
   if(schema)
-    blixard_with_schema_unoptimized(fuzz_${name})
+    target_compile_options(fuzz_${name} PRIVATE -O0)
+    target_precompile_headers(fuzz_${name} REUSE_FROM blixard_fuzz_pch)
   endif()
   # The same runs each time: what is found here is found everywhere.
   add_test(NAME fuzz_${name} COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
