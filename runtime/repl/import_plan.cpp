@@ -137,7 +137,7 @@ class import_planner {
     compare("firmware", name(described, ""), name(spec_, "what its disk needs"));
     if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets it");
     if (spec_.os() == pb::OS_WINDOWS)
-      row(report_row::TRANSLATED, "system", "Windows", "--os windows: see WINDOWS.md");
+      row(report_row::TRANSLATED, "system", "Windows", "--os windows");
     else
       row(report_row::TRANSLATED, "drivers", "", "virtio, for its disks and cards");
   }

@@ -14,7 +14,7 @@ namespace blixard::repl {
 inline constexpr flag_spec os_flag{
     .name = "--os",
     .value = "OS",
-    .help = "windows: a machine for it; no Windows was tried, see WINDOWS.md [other]",
+    .help = "windows: a machine for it; no Windows was tried with it [other]",
     .kind = completes::choice,
     .choices = "windows|other"};
 inline constexpr flag_spec hardware_flag{

@@ -22,7 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 using nlohmann::json;
 
-constexpr const char* see_manual = "see \"Devices of hosts\" in DEVICES.md";
+constexpr const char* see_manual = "see \"Devices of hosts\" in the manual";
 
 /// Empty: no image is in that drive.
 std::string file_in_drive(const pb::Vm& vm, const std::string& image, const std::string& data_dir) {
