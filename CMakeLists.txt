@@ -29,7 +29,7 @@ if(CCACHE)
   # PWD: what clang writes into a precompiled header as its folder is then right in every checkout.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env PWD=/proc/self/cwd
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1 ${CCACHE})
+    CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
 else()
   add_compile_options(-ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)  # as ccache does: the program names no checkout
 endif()
