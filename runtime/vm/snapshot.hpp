@@ -22,6 +22,7 @@
 #include "messages/errc.hpp"
 #include "runtime/guard/qmp.hpp"
 #include "runtime/vm/agent.hpp"
+#include "runtime/vm/warm_files.hpp"
 
 namespace blixard::vm {
 
@@ -40,6 +41,7 @@ struct snapshot_facts {
   bool frozen = false;               // the guest's agent held its file systems still
   /// The VM does not run, and its disks are still to be copied: it waits while this is held.
   std::shared_ptr<void> still;
+  std::optional<saved_memory> memory = {};  // where that was ordered: of the moment of the disks
 };
 
 struct snapshot_order {
@@ -49,6 +51,8 @@ struct snapshot_order {
   std::string saved;   // others, of use until it is done
   std::function<bool(std::uint64_t done, std::uint64_t total)> progress;  // false: give up
   std::function<void(tl::expected<snapshot_facts, error>)> done;          // once, from any thread
+  /// With the memory of its guest, or not at all: the error says why that cannot be.
+  bool memory = false;
 };
 
 class disk_snapshot {
