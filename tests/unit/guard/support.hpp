@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <poll.h>
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <functional>
@@ -41,11 +42,15 @@ inline bool ends(const unique_fd& process) {
   return !process ||
          ::poll(&p, 1, static_cast<int>(std::chrono::milliseconds(patience).count())) == 1;
 }
-/// It lives and is stopped, or frozen with its control group.
+/// It lives and is stopped, or frozen with its control group. Or it is a shell that the stop has
+/// met in `vfork`: it waits in the kernel for a child that is stopped.
 inline bool stands_still(std::uint64_t pid) {
   const auto folder = "/proc/" + std::to_string(pid);
   const auto stat = read_file(folder + "/stat", 4096).value_or("");
   if (stat.find(") T ") != std::string::npos) return true;
+  if (stat.find(") D ") != std::string::npos &&
+      std::ranges::any_of(children_of(static_cast<pid_t>(pid)), stands_still))
+    return true;
   std::istringstream mounts{read_file("/proc/self/mountinfo").value_or("")};
   std::istringstream groups{read_file(folder + "/cgroup").value_or("")};
   std::string group;

@@ -135,14 +135,11 @@ TEST_F(vm_supervisor, pause_freezes_the_whole_group_and_resume_lets_it_go_on) {
   const auto paused = but(vm, [](pb::Vm& v) { v.set_desired(pb::DESIRED_PAUSED); });
   supervisor_->set_desired(paused);
   reports_.wait_phase(pb::PHASE_PAUSED);
-  const auto stat = [&] {
-    return read_file("/proc/" + std::to_string(pid) + "/stat").value_or("");
-  };
-  EXPECT_TRUE(eventually([&] { return stat().find(") T ") != std::string::npos; }));
+  EXPECT_TRUE(eventually([&] { return stands_still(pid); }));
   supervisor_->set_desired(but(paused, [](pb::Vm& v) { v.set_desired(pb::DESIRED_RUNNING); }));
   reports_.wait(
       [](const auto& r) { return r.phase() == pb::PHASE_RUNNING && r.generation() == 3; });
-  EXPECT_TRUE(eventually([&] { return stat().find(") T ") == std::string::npos; }));
+  EXPECT_TRUE(eventually([&] { return !stands_still(pid); }));
 }
 
 TEST_F(vm_supervisor, a_paused_vm_can_be_stopped) {
