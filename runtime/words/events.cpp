@@ -103,6 +103,8 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::TOLD_TO_RESUME, {"vm.resume"}},
     {reason::TOLD_TO_SUSPEND, {"vm.suspend"}},
     {reason::RESUMED_FROM_MEMORY, {"vm.resumed"}},
+    {reason::BEGAN_WARM, {"vm.warm"}},
+    {reason::BEGINS_COLD, {"vm.cold"}},
     {reason::WAITS_WITH_MEMORY, {"vm.lost_node"}},
     {reason::TOLD_TO_GO, {"vm.delete"}},
     {reason::TOLD_TO_MOVE, {"vm.move"}},

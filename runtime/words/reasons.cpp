@@ -18,6 +18,7 @@
 #include "runtime/words/tasks.hpp"
 #include "runtime/words/text.hpp"
 #include "runtime/words/tpm.hpp"
+#include "runtime/words/warm.hpp"
 
 namespace blixard::words {
 namespace {
@@ -479,6 +480,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_move(v, why, cause);
   if (out.empty()) out = of_mobility(v, why);
   if (out.empty()) out = of_tpm_and_windows(why);
+  if (out.empty()) out = of_warm_start(v, why, cause);
   if (out.empty()) out = of_restores(why, cause);
   if (out.empty()) out = of_suspension(v, why, cause);
   if (out.empty()) out = of_health(why, cause);

@@ -445,6 +445,10 @@ TEST(words, there_are_some_for_every_code) {
     EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // the texts: tpm_state_test.cpp
     known.insert(one);
   }
+  for (int code = reason::BEGAN_WARM; code <= reason::WARM_SAID; ++code) {
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);  // the texts: warm_state_test.cpp
+  }
   for (const auto& [why, text] : about_restores()) known.insert(why.code());
   for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
   for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
