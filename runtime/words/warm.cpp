@@ -35,6 +35,13 @@ std::string of_warm_start(const voice& v, const reason& why, const std::string& 
       return "its node did not try it";
     case reason::WARM_SAID:
       return why.said().empty() ? "it could not be loaded" : why.said();
+    case reason::WARM_OF_OTHER_TENANT:
+      return "a memory has its guest's secrets, and is only for VMs of the same tenant";
+    case reason::WARM_IS_GONE:
+      return "the snapshot has been deleted";
+    case reason::WARM_NOT_COPIED:
+      return and_then("that memory can be resumed, but not copied",
+                      cause.empty() ? "its guest had no agent" : cause);
     default:
       return {};
   }

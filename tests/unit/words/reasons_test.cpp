@@ -445,7 +445,7 @@ TEST(words, there_are_some_for_every_code) {
     EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // the texts: tpm_state_test.cpp
     known.insert(one);
   }
-  for (int code = reason::BEGAN_WARM; code <= reason::WARM_SAID; ++code) {
+  for (int code = reason::BEGAN_WARM; code <= reason::WARM_NOT_COPIED; ++code) {
     EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
     known.insert(code);  // the texts: warm_state_test.cpp
   }
