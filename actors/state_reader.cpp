@@ -13,6 +13,7 @@
 #include "actors/post.hpp"
 #include "actors/series_reader.hpp"
 #include "actors/status.hpp"
+#include "messages/guest_limits.hpp"
 #include "metrics/registry.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
@@ -573,6 +574,13 @@ void state_reader::console(const origin& from, const pb::Query& q, const frame_p
   if (q.has_guest_file()) is_about(q.guest_file());
   if (q.has_screen()) is_about(q.screen());
   const bool for_agent = q.has_guest_exec() || q.has_guest_file();
+  const bool is_passed_on = frame->header().kind == frame_kind::local && frame->header().target;
+  if (for_agent && is_passed_on && !machine_.vm(vm.tenant(), vm.name())) {
+    // Who has sent it here knows the VM: this node has yet to apply its creation.
+    auto why = make_error(errc::invalid_state, "VM '" + vm.name() + "' is not on its node yet");
+    why.retry_after_ms = guest_limits::ask_again_ms;
+    return refuse(from, why);
+  }
   const char* lacks = q.has_screen() ? "its screen shows nothing" : "it has no console";
   if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : lacks, frame))
     post(to_.vm,

@@ -1,4 +1,4 @@
-set(protos raft.proto access.proto devices.proto events.proto figures.proto guest.proto images.proto imports.proto keep.proto moves.proto machines.proto networks.proto reasons.proto restores.proto screens.proto stores.proto tasks.proto warm.proto policies.proto suspension.proto windows.proto forecast.proto cluster.proto)
+set(protos raft.proto access.proto devices.proto events.proto figures.proto guest.proto images.proto imports.proto jobs.proto keep.proto moves.proto machines.proto networks.proto reasons.proto restores.proto screens.proto stores.proto tasks.proto warm.proto policies.proto suspension.proto windows.proto forecast.proto cluster.proto)
 set(generated)
 foreach(proto IN LISTS protos)
   get_filename_component(stem ${proto} NAME_WE)

@@ -15,5 +15,7 @@ inline constexpr std::size_t piece_bytes = std::size_t{256} * 1024;
 inline constexpr std::size_t path_bytes = 4096;
 /// That a command may run.
 inline constexpr std::uint32_t command_ms = 86'400'000;
+/// While a guest, or its agent, is on its way up.
+inline constexpr std::uint32_t ask_again_ms = 50;
 
 }  // namespace blixard::guest_limits

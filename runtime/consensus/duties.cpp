@@ -20,12 +20,15 @@ void duties::tick(const role& r, const registration::moment& at) {
     say(duty::registers, self.register_node(state, at), at);
     say(duty::tells_disk, self.disk_report(state, at), at);
   }
+  expiries_.follow(state, static_cast<bool>(r.leader), {at.unix_ms, at.now_ns});
   if (!r.leads) return;
   say(duty::raises_level, self.level(state, r.vouched, at), at);
   if (auto vms = places_.due(state, at.unix_ms, at.now_ns); !vms.empty()) to_.place(std::move(vms));
   for (auto& command : copies_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
   for (auto& command : upkeep_.due(state, at.unix_ms, at.now_ns))
+    say(duty::places_copies, std::move(command), at);
+  for (auto& command : expiries_.due(state, {at.unix_ms, at.now_ns}))
     say(duty::places_copies, std::move(command), at);
   for (auto& command : policies_.due(state, at.unix_ms, at.now_ns))
     say(duty::places_copies, std::move(command), at);
@@ -34,7 +37,10 @@ void duties::tick(const role& r, const registration::moment& at) {
 }
 
 void duties::changed(const vm_update& vms) {
-  for (const auto& vm : vms.list) places_.changed(vm_id{vm.id});
+  for (const auto& vm : vms.list) {
+    places_.changed(vm_id{vm.id});
+    expiries_.changed(vm_id{vm.id});
+  }
   if (vms.nodes) places_.from_the_top();
 }
 

@@ -14,6 +14,7 @@
 #include "runtime/consensus/disk_requests.hpp"
 #include "runtime/consensus/entry_pace.hpp"
 #include "runtime/consensus/envelopes.hpp"
+#include "runtime/consensus/expiry_requests.hpp"
 #include "runtime/consensus/place_requests.hpp"
 #include "runtime/consensus/policy_requests.hpp"
 #include "runtime/consensus/registration.hpp"
@@ -54,7 +55,10 @@ class duties {
   /// What was asked for a VM's place before it changed does not count.
   void changed(const vm_update& vms);
   /// By a snapshot.
-  void state_replaced() { places_.clear(); }
+  void state_replaced() {
+    places_.clear();
+    expiries_.state_replaced();
+  }
 
  private:
   void say(duty why, slice command, const registration::moment& at);
@@ -65,6 +69,7 @@ class duties {
   copy_requests copies_;
   disk_requests disks_;
   upkeep_requests upkeep_;
+  expiry_requests expiries_;
   policy_requests policies_;
   entry_pace pace_;
   std::uint64_t ticks_ = 0;

@@ -55,6 +55,7 @@ entry_subject subject_of(const pb::Command& c) {
   if (c.has_run_begin()) return about(c.run_begin().cover(), c.run_begin().node());
   if (c.has_run_end()) return about(c.run_end().id());
   if (c.has_verify_due()) return about(c.verify_due());
+  if (c.has_vm_expire()) return about(c.vm_expire().vm());
   if (c.has_trash_expire()) return about(c.trash_expire().key());
   return about();  // the node itself, or the cluster
 }

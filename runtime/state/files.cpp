@@ -9,6 +9,7 @@
 #include "messages/vm_copies.hpp"
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/disks.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/needs.hpp"
 #include "runtime/state/tables.hpp"
@@ -54,6 +55,7 @@ void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists&
   auto& all = w.vms_and_nodes;
   all.remove_vm(vm_id{vm.id()});
   if (all.inventory().level == 0) return;
+  note_job_is_gone(w, vm);
   keep_disks(all, vm, w.time_ms);
   release_waiting(all, vm);
   supersede(w, vm);

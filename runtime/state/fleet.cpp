@@ -12,6 +12,7 @@
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/hand_over.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/tables.hpp"
 #include "runtime/state/verify.hpp"
@@ -496,8 +497,8 @@ hash128 fleet::sum_from_scratch() const {
 }
 
 std::vector<const noun*> fleet::nouns() {
-  return {&vm_noun(),   &set_noun(),  &report_noun(),  &node_noun(),  &file_noun(),
-          &disk_noun(), &copy_noun(), &cluster_noun(), &verify_noun()};
+  return {&vm_noun(),   &set_noun(),  &report_noun(),  &node_noun(),   &file_noun(),
+          &disk_noun(), &copy_noun(), &cluster_noun(), &verify_noun(), &job_noun()};
 }
 
 }  // namespace blixard::state

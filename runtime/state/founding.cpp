@@ -23,6 +23,7 @@
 #include "runtime/state/events.hpp"
 #include "runtime/state/founding.hpp"
 #include "runtime/state/hosts.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/policies.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/suspension.hpp"
@@ -81,6 +82,7 @@ class founder : at_work {
     vm.clear_verifying();  // which copy is to count may be another question by now
     if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
     forget_memory(vm);
+    lift_job(vm, now());  // somebody may have done so behind this state
     compare_copies(vm);
     // Where the log goes on whole, an end that the node saw and could not tell still counts.
     const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;

@@ -116,6 +116,8 @@ void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
   vm.set_phase(phase);
   vm.set_phase_ms(now.time_ms);
   health_follows_phase(vm);
+  const bool runs_anew = phase == pb::PHASE_SCHEDULED || phase == pb::PHASE_STARTING;
+  if (runs_anew && vm.has_lifetime()) vm.mutable_lifetime()->clear_end();
 }
 
 void count_give_up(pb::Vm& vm, const moment& now) {

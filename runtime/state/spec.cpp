@@ -12,6 +12,7 @@
 #include "runtime/state/devices.hpp"
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/spec.hpp"
@@ -214,6 +215,7 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
       .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
       .and_then([&] { return level < tpm_level ? checked{} : check_tpm_and_windows(s); })
       .and_then([&] { return level < suspension_level ? checked{} : check_host_stop(s); })
+      .and_then([&] { return level < jobs_level ? checked{} : check_job(s); })
       .and_then([&] { return check_first_boot(s); });
 }
 

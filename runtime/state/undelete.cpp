@@ -17,6 +17,7 @@
 #include "runtime/state/disk_fitting.hpp"
 #include "runtime/state/disks.hpp"
 #include "runtime/state/images.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/placement.hpp"
 #include "runtime/state/reasons.hpp"
 #include "runtime/state/spec.hpp"
@@ -38,6 +39,7 @@ class undeletion : at_work {
 
   void run() {
     rest();
+    lift_job(vm_, now());
     if (!take_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
         !find_data() || !find_images() || !take_addresses())
       return;

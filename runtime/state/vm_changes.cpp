@@ -8,6 +8,7 @@
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
 #include "runtime/state/identity.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/tpm_and_windows.hpp"
 
@@ -30,6 +31,8 @@ constexpr std::array<std::uint32_t, 10> changeable_too{
 
 constexpr std::array<std::uint32_t, 3> of_tpm_and_windows{
     spec::kTpmFieldNumber, spec::kOsFieldNumber, spec::kHardwareFieldNumber};
+constexpr std::array<std::uint32_t, 2> of_jobs{spec::kTtlSecondsFieldNumber,
+                                               spec::kOnExitFieldNumber};
 constexpr std::array<std::uint32_t, 5> of_devices{
     spec::kCdromsFieldNumber, spec::kCdromFirstFieldNumber, spec::kWatchdogFieldNumber,
     spec::kDevicesFieldNumber, spec::kReturnsMemoryFieldNumber};
@@ -186,6 +189,7 @@ std::optional<std::uint32_t> fixed_field(const pb::VmSet& request, std::uint32_t
         has_field(changeable, static_cast<int>(field)) ||
         (level >= tpm_level && has_field(of_tpm_and_windows, static_cast<int>(field))) ||
         (level >= devices_level && has_field(of_devices, static_cast<int>(field))) ||
+        (level >= jobs_level && has_field(of_jobs, static_cast<int>(field))) ||
         (level >= set_all_level && has_field(changeable_too, static_cast<int>(field)));
     if (!changes) return field;
   }
@@ -213,6 +217,7 @@ spec changed(const spec& before, const pb::VmSet& request, std::uint32_t level) 
   put(*to.mutable_labels(), from.labels(), same_key);
   put(*to.mutable_ports(), from.ports(), same_host);
   if (level >= set_all_level) change_the_rest(to, request);
+  if (level >= jobs_level) change_job(to, request);
   if (level >= identity_level && anew(spec::kNicsFieldNumber)) carry_macs(before, to);
   return to;
 }

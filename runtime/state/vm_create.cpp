@@ -11,6 +11,7 @@
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/identity.hpp"
 #include "runtime/state/images.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/networks.hpp"
 #include "runtime/state/placement.hpp"
@@ -197,6 +198,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   vm.set_created_index(w.applied.value());
   vm.set_created_ms(w.time_ms);
   note(vm, w.now(), reason::CREATED);
+  begin_job(create, w.now(), vm);
   if (w.level() == 0) return true;
   name_files_of(w, create, vm);
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();

@@ -11,6 +11,7 @@
 #include "runtime/state/files.hpp"
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
 #include "runtime/state/moves.hpp"
@@ -289,6 +290,8 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     vm = vms_and_nodes.vm(id);
   }
   if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (hear_of_job(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (!vm || vm->generation() != one.generation()) return {};  // it goes, since it has ended
   const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
   const auto stored = std::exchange(vm, with_memory_report(*this, vm, one));
   if (vm->generation() != stored->generation()) {

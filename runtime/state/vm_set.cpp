@@ -30,6 +30,7 @@
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/firmware.hpp"
 #include "runtime/state/health.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
 #include "runtime/state/moves.hpp"
@@ -429,6 +430,7 @@ void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
       !all_admit(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
     return;
   note_what_waits(*old, next);
+  follow_job_change(request, now(), next);
   forget_other_health(*old, next, now());
   if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
     note(next, now(),

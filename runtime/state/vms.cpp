@@ -1,5 +1,6 @@
 // VMs: commands and queries. README.md has a table of what a command does in each phase.
 #include <algorithm>
+#include <memory>
 
 #include "messages/doubt.hpp"
 #include "messages/firmware.hpp"
@@ -12,6 +13,7 @@
 #include "runtime/state/feasibility.hpp"
 #include "runtime/state/files.hpp"
 #include "runtime/state/images.hpp"
+#include "runtime/state/jobs.hpp"
 #include "runtime/state/level.hpp"
 #include "runtime/state/mobility.hpp"
 #include "runtime/state/moves.hpp"
@@ -63,6 +65,8 @@ class vm_commands : at_work {
   void create(const pb::VmCreate& create, pb::Answer& answer);
   void act(const pb::VmAction& action, pb::Answer& answer);
   void place(const pb::VmPlace& request, pb::Answer& answer);
+  void remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer,
+              reason::Code why = reason::TOLD_TO_GO);
 
  private:
   void store(pb::Vm vm, pb::Answer& answer);
@@ -81,7 +85,6 @@ class vm_commands : at_work {
   void restart(const vm_ptr& vm, pb::Answer& answer);
   void pause(const vm_ptr& vm, pb::Answer& answer);
   void resume(const vm_ptr& vm, pb::Answer& answer);
-  void remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer);
 };
 
 void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
@@ -354,7 +357,8 @@ void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
   store(std::move(next), answer);
 }
 
-void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer) {
+void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer,
+                         reason::Code why) {
   const bool force = how.force() || (is_deleting(*vm) && vm->force_stop());
   const bool harder = force != vm->force_stop() || (how.now() && vm->has_trashing());
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
@@ -366,7 +370,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
     if (disk.leaving() && !is_deleting(*vm) && !how.keep_disks() && !attached_stay)
       return cannot(*vm, "has yet to give away disk " + quote(disk.name()), answer,
                     "`vm stop " + vm->spec().name() + "` takes it from it; --keep-disk keeps all");
-  pb::Vm next = told(*vm, reason::TOLD_TO_GO);
+  pb::Vm next = told(*vm, why);
   next.set_desired(pb::DESIRED_DELETED);
   next.set_force_stop(force);
   if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());
@@ -469,6 +473,12 @@ void assign(const at_work& w, pb::Vm& vm, node_id node) {
   withdraw_removals(w.vms_and_nodes, vm, node);
   if (is_stand_in(vm.spec(), *w.vms_and_nodes.inventory().find(node)->facts))
     set_why(vm, w.now(), make_reason(reason::WILL_BE_PROCESS, {node.value()}));
+}
+
+void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how, reason::Code why) {
+  pb::Answer unheard;
+  const auto without_memory = act_on_memory(w, std::make_shared<const pb::Vm>(vm), how, unheard);
+  vm_commands{w}.remove(without_memory, how, unheard, why);
 }
 
 std::string advise(const at_work& w, const pb::VmSpec& vm, const advice& what) {

@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "messages/guest_limits.hpp"
+#include "messages/vm_job.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/guard/console.hpp"
+#include "runtime/vm/job_end.hpp"
 #include "runtime/words/health.hpp"
 #include "runtime/words/text.hpp"
 
@@ -19,6 +21,11 @@ tl::unexpected<error> errand_refused(errc code, std::string why, std::string hin
 tl::unexpected<error> too_many_errands(std::string why) {
   auto e = make_error(errc::overloaded, std::move(why), "try again when one has ended");
   e.retry_after_ms = 1000;
+  return tl::unexpected(std::move(e));
+}
+
+tl::unexpected<error> not_yet(error e) {
+  e.retry_after_ms = guest_limits::ask_again_ms;
   return tl::unexpected(std::move(e));
 }
 
@@ -52,6 +59,11 @@ tl::expected<void, error> guest_errands::check_guest() const {
   if (vm_.life.now() == condition::paused)
     return errand_refused(errc::invalid_state, called() + " is paused",
                           "`vm resume " + name + "` lets it go on");
+  const auto now = vm_.life.now();
+  const bool is_wanted = !vm_.life.has_desire() || vm_.life.wish().state == want::running;
+  if (is_wanted && (now == condition::absent || now == condition::starting))
+    return not_yet(make_error(errc::invalid_state, called() + " does not run yet",
+                              "`vm show " + name + "` says why"));
   if (vm_.life.now() != condition::running || vm_.state.frozen)
     return errand_refused(errc::invalid_state, called() + " does not run",
                           "`vm show " + name + "` says why");
@@ -67,6 +79,9 @@ tl::expected<void, error> guest_errands::start(const pb::GuestExec& order) {
                           "the node does not know what came of the command: " + called() +
                               " or the node was restarted, or it ended long ago");
   if (auto ok = check_order(order).and_then([this] { return check_guest(); }); !ok) return ok;
+  if (order.last() && !goes_on_exit(vm_.wanted->spec()))
+    return errand_refused(errc::invalid_state, "--last is for a VM that is deleted when it ends",
+                          "`vm set " + vm_.files.name + " --on-exit delete` makes it one");
   if (runs_.size() >= commands_max) {
     const auto done_with = std::ranges::find(runs_, true, &run::is_fetched);
     if (done_with == runs_.end())
@@ -77,7 +92,8 @@ tl::expected<void, error> guest_errands::start(const pb::GuestExec& order) {
   ids_.push_back(order.id());
   runs_.push_back({.id = order.id(),
                    .command = {ask_, order, guest_command::output::kept, vm_.now_ms},
-                   .timeout_ms = order.timeout_ms()});
+                   .timeout_ms = order.timeout_ms(),
+                   .is_last = order.last()});
   return {};
 }
 
@@ -136,9 +152,15 @@ void guest_errands::tell(run& one) {
   const auto& end = one.command.end();
   one.is_fetched = end.has_value();
   if (!end || *end) {
+    if (end) runs_since_ms_ = 0;  // its agent has come
     pb::Answer a;
     *a.mutable_guest_output() = end ? **end : pb::GuestOutput{};
     return done(std::move(a));
+  }
+  if (end->error().code == errc::unsupported && agent_may_come()) {
+    std::erase(ids_, std::exchange(one.id, 0));  // nothing was sent: it may be started again
+    one.kept_until_ms = vm_.now_ms;
+    return done(not_yet(explained(end->error())));
   }
   if (end->error().code != errc::cancelled) return done(tl::unexpected(explained(end->error())));
   done(errand_refused(errc::timeout,
@@ -148,11 +170,31 @@ void guest_errands::tell(run& one) {
                       "--timeout gives it more time"));
 }
 
+bool guest_errands::agent_may_come() const {
+  const auto takes_ms = vm_.plan.ready_text.empty() ? agent_comes_ms : default_agent_comes_ms;
+  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + takes_ms;
+}
+
+void guest_errands::settle() {
+  if (vm_.is_up() && std::exchange(is_booting_, false)) runs_since_ms_ = vm_.now_ms;
+}
+
+/// Only once its client has the result, or has had its time: with the VM that is gone, too. A
+/// command that could not be started ends nothing.
+void guest_errands::end_job_with(run& one) {
+  const auto& end = one.command.end();
+  if (!one.is_last || !end || (!one.is_fetched && vm_.now_ms < one.kept_until_ms)) return;
+  one.is_last = false;
+  if (*end || end->error().code == errc::cancelled)
+    job_.command_ended(end_of_command(end->value_or(pb::GuestOutput{})));
+}
+
 void guest_errands::on_time() {
   for (auto& one : runs_) {
     one.command.work(vm_.now_ms);
     if (one.command.end() && !one.kept_until_ms) one.kept_until_ms = vm_.now_ms + kept_ms;
     if (one.command.end() || vm_.now_ms >= one.waits_until_ms) tell(one);
+    end_job_with(one);
   }
   runs_.remove_if(
       [this](const run& one) { return one.kept_until_ms && vm_.now_ms >= *one.kept_until_ms; });
@@ -171,6 +213,7 @@ std::optional<std::uint64_t> guest_errands::deadline() const {
   std::optional<std::uint64_t> out;
   for (const auto& one : runs_)
     out = soonest({out, one.command.deadline(), one.kept_until_ms,
+                   one.is_last && one.is_fetched ? std::optional<std::uint64_t>{0} : std::nullopt,
                    one.waits ? std::optional{one.waits_until_ms} : std::nullopt});
   if (std::ranges::any_of(pieces_, [](const piece& one) { return one.work.is_due(); })) out = 0;
   return out;
@@ -183,6 +226,7 @@ void guest_errands::ended() {
     if (one.waits) one.waits(gone);
   for (const auto& one : pieces_) one.done(gone);
   runs_.remove_if([](const run& one) { return !one.command.end(); });
+  for (auto& one : runs_) one.is_last = false;
   pieces_.clear();
 }
 

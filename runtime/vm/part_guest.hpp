@@ -3,6 +3,9 @@
 // A command outlasts requests. Its client gives it an id and asks again and again whether it has
 // ended. A request may come twice, after a lost connection: so a result is kept for a while, and an
 // id for longer, and nothing is started twice. All of that is lost when the node's process ends.
+//
+// A guest that is on its way up is no error yet: the refusal says `retry_after_ms`, and the client
+// asks again.
 #pragma once
 
 #include <cstddef>
@@ -15,6 +18,7 @@
 #include "runtime/vm/agent_work.hpp"
 #include "runtime/vm/guest_request.hpp"
 #include "runtime/vm/part.hpp"
+#include "runtime/vm/part_job.hpp"
 
 namespace blixard::vm {
 
@@ -26,12 +30,20 @@ class guest_errands final : public vm_part {
   static constexpr std::size_t ids_max = 256;
   static constexpr std::uint64_t kept_ms = 30'000;
   static constexpr std::uint64_t wait_max_ms = 5'000;
+  /// For so long after it began to run, a guest without an agent may still be starting one. The
+  /// default guest counts as running only when it has booted.
+  static constexpr std::uint64_t agent_comes_ms = 120'000;
+  static constexpr std::uint64_t default_agent_comes_ms = 10'000;
 
   /// `ask`: the guest's agent, whenever the VM runs in QEMU.
-  guest_errands(vm_common& vm, ask_agent ask) : vm_part(vm), ask_(std::move(ask)) {}
+  guest_errands(vm_common& vm, ask_agent ask, vm_job& job)
+      : vm_part(vm), ask_(std::move(ask)), job_(job) {}
 
   void take(guest_request request);
 
+  void starts() override { is_booting_ = true; }
+  void reboots() override { is_booting_ = true; }
+  void settle() override;
   void ended() override;
   void on_event(fd_role /*role*/) override { on_time(); }
   void on_time() override;
@@ -47,6 +59,7 @@ class guest_errands final : public vm_part {
     std::uint64_t waits_until_ms = 0;
     std::optional<std::uint64_t> kept_until_ms;  // once it has ended
     bool is_fetched = false;
+    bool is_last = false;  // the VM ends with it, and has not been told yet
   };
   struct piece {
     file_piece work;
@@ -58,12 +71,17 @@ class guest_errands final : public vm_part {
   void exec(const pb::GuestExec& order, answer_to done);
   void file(pb::GuestFile order, answer_to done);
   void tell(run& one);
+  void end_job_with(run& one);
+  [[nodiscard]] bool agent_may_come() const;
   [[nodiscard]] error explained(const error& e) const;
   [[nodiscard]] std::string called() const { return "VM '" + vm_.files.name + "'"; }
 
   const ask_agent ask_;
-  std::list<run> runs_;            // oldest first
-  std::deque<std::uint64_t> ids_;  // of the last ones that were started
+  vm_job& job_;
+  bool is_booting_ = false;
+  std::uint64_t runs_since_ms_ = 0;  // 0: no agent is waited for
+  std::list<run> runs_;              // oldest first
+  std::deque<std::uint64_t> ids_;    // of the last ones that were started
   std::list<piece> pieces_;
 };
 

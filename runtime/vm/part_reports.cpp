@@ -69,7 +69,7 @@ void vm_reports::settle() {
   if (report.generation() != generation_) budget_ = report_budget{};
   const bool is_final = !vm_.lives() && now != condition::waiting && now != condition::resting;
   const bool guest_waits = report.move().has_failed();  // for the cluster to end its move
-  if (!is_final && !guest_waits && !budget_.take(vm_.now_ms)) {
+  if (!is_final && !guest_waits && !report.has_end() && !budget_.take(vm_.now_ms)) {
     next_ms_ = budget_.next_ms();
     return;
   }
@@ -106,6 +106,7 @@ pb::VmReport_One vm_reports::all() const {
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
   r.set_watchdog_ms(vm_.watchdog_ms);
   suspension_.tell(r);
+  job_.tell(r);
   if (!vm_.lives()) return r;
   r.set_pid(vm_.state.pid);
   if (backend == backend_kind::qemu) *r.mutable_started_as() = machine_in(vm_.plan.argv);

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "runtime/vm/part_job.hpp"
 #include "runtime/vm/part_suspension.hpp"
 #include "runtime/words/reasons.hpp"
 
@@ -27,8 +28,8 @@ class report_budget {
 
 class vm_reports final : public vm_part {
  public:
-  vm_reports(vm_common& vm, const vm_suspension& suspension)
-      : vm_part(vm), suspension_(suspension) {}
+  vm_reports(vm_common& vm, const vm_suspension& suspension, const vm_job& job)
+      : vm_part(vm), suspension_(suspension), job_(job) {}
 
   /// Reports what is new.
   void settle() override;
@@ -40,6 +41,7 @@ class vm_reports final : public vm_part {
   [[nodiscard]] words::reason why_it_is_so(bool host_stops) const;
 
   const vm_suspension& suspension_;
+  const vm_job& job_;
   std::string last_;              // encoded
   std::uint64_t generation_ = 0;  // of that
   report_budget budget_;

@@ -18,6 +18,7 @@
 
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
+#include "messages/guest_limits.hpp"
 #include "runtime/base/clocks.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/console.hpp"
@@ -347,8 +348,10 @@ void supervisor::impl::take_snapshot(snapshot_order order, std::uint64_t now_ms)
 void supervisor::impl::ask_guest(std::uint64_t id, guest_request request, std::uint64_t now_ms) {
   if (const auto found = entries_.find(id); found != entries_.end())
     return found->second->ask_guest(std::move(request), now_ms);
-  request.done(tl::unexpected(make_error(errc::invalid_state, "the VM is not on this node",
-                                         "it may be moving: try again")));
+  auto why =
+      make_error(errc::invalid_state, "the VM is not on this node", "it may be moving: try again");
+  why.retry_after_ms = guest_limits::ask_again_ms;  // or has just been placed here
+  request.done(tl::unexpected(std::move(why)));
 }
 
 void supervisor::impl::watch(std::uint64_t vm, fd_role role, int fd) {

@@ -266,6 +266,7 @@ void vm_entry::pump() {
 void vm_entry::carry_out(action a) {
   switch (a) {
     case action::start:
+      job_.is_started();
       start_.begin();
       return;
     case action::power_down:
@@ -311,6 +312,7 @@ void vm_entry::kill() {
 }
 
 void vm_entry::remove() {
+  job_.is_removed();
   if (auto removed = vm_.environment.store().remove(vm_.files); !removed)
     vm_.log("warn", removed.error().message);
 }

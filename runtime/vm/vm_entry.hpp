@@ -21,6 +21,7 @@
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_guest.hpp"
 #include "runtime/vm/part_health.hpp"
+#include "runtime/vm/part_job.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/part_reports.hpp"
 #include "runtime/vm/part_screen.hpp"
@@ -130,9 +131,10 @@ class vm_entry {
                           }};
   windows_guest windows_{vm_, qemu_, agent_};
   vm_health health_{vm_, asking(), agent_.channel()};
-  guest_errands errands_{vm_, asking()};
+  vm_job job_{vm_};
+  guest_errands errands_{vm_, asking(), job_};
   vm_screen screen_{vm_, qemu_};
-  vm_reports reports_{vm_, suspension_};  // last: of what the others have done
+  vm_reports reports_{vm_, suspension_, job_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;
 };

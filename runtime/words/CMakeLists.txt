@@ -1,5 +1,5 @@
 blixard_library(words
-  SOURCES devices.cpp events.cpp fixes.cpp health.cpp keeping.cpp memory.cpp mobility.cpp moves.cpp policies.cpp reasons.cpp restores.cpp shown.cpp suspension.cpp tasks.cpp text.cpp
+  SOURCES devices.cpp events.cpp fixes.cpp health.cpp jobs.cpp keeping.cpp memory.cpp mobility.cpp moves.cpp policies.cpp reasons.cpp restores.cpp shown.cpp suspension.cpp tasks.cpp text.cpp
     tpm.cpp
     firmware.cpp
     warm.cpp

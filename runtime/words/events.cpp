@@ -107,6 +107,9 @@ constexpr auto code_rows = std::to_array<code_row>({
     {reason::BEGINS_COLD, {"vm.cold"}},
     {reason::WAITS_WITH_MEMORY, {"vm.lost_node"}},
     {reason::TOLD_TO_GO, {"vm.delete"}},
+    {reason::TIME_IS_UP, {"vm.expired"}},
+    {reason::GOES_ON_EXIT, {"vm.delete"}},
+    {reason::JOB_LIFTED, {"vm.set"}},
     {reason::TOLD_TO_MOVE, {"vm.move"}},
     {reason::TOLD_TO_MOVE_LIVE, {"vm.move"}},
     {reason::MOVED_LIVE, {"vm.moved"}},
@@ -290,6 +293,10 @@ std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t t
       return "whether its TPM is to be replaced";
     case s::kOnHostStopFieldNumber:
       return "what happens when its host shuts down";
+    case s::kTtlSecondsFieldNumber:
+      return to == 0 ? "time to live to none" : "time to live to " + std::to_string(to) + " s";
+    case s::kOnExitFieldNumber:
+      return "what happens when it ends";
     case s::kHealthFieldNumber:
       return "health check";
     default:

@@ -8,6 +8,7 @@
 #include "runtime/words/firmware.hpp"
 #include "runtime/words/fixes.hpp"
 #include "runtime/words/health.hpp"
+#include "runtime/words/jobs.hpp"
 #include "runtime/words/keeping.hpp"
 #include "runtime/words/memory.hpp"
 #include "runtime/words/mobility.hpp"
@@ -475,6 +476,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_firmware(why);
   if (out.empty()) out = of_memory(v, why);
   if (out.empty()) out = of_keeping(v, why);
+  if (out.empty()) out = of_jobs(why, cause);
   if (out.empty()) out = of_policy(why, cause);
   if (out.empty()) out = of_task(v, why, cause);
   if (out.empty()) out = of_move(v, why, cause);

@@ -107,7 +107,8 @@ TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
 }
 
 TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_time) {
-  vm_reports reports{vm_, suspension_};
+  vm_job job{vm_};
+  vm_reports reports{vm_, suspension_, job};
   reports.settle();
   reports.settle();
   ASSERT_EQ(around_.reports.size(), 1U);
@@ -211,7 +212,8 @@ TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run
 }
 
 TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
-  guest_errands errands{vm_, ask_};
+  vm_job job{vm_};
+  guest_errands errands{vm_, ask_, job};
   std::vector<errc> heard;
   const auto start = [&](std::uint64_t id) {
     pb::Query q;

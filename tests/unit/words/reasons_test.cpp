@@ -218,6 +218,10 @@ std::vector<std::pair<reason, std::string>> of_kept_data() {
       {make(reason::BACK_UNSEEN, {3}),
        "its disk was on node 3, and has not been found there; it does not start without it"},
       {make(reason::TRASH_DELETED), "deleted from the trash"},
+      {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
+      {make(reason::TIME_IS_UP), "to be deleted: its time is up"},
+      {make(reason::GOES_ON_EXIT), "to be deleted: it has ended"},
+      {make(reason::JOB_LIFTED), "no longer goes by itself: --ttl and --on-exit are lifted"},
       {make(reason::TRASH_EXPIRED), "deleted from the trash: its time there is over"},
       {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the room"}};
 }
