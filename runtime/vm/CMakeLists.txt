@@ -1,5 +1,6 @@
 blixard_library(vm
-  SOURCES agent.cpp at_rest.cpp disks.cpp disks_trash.cpp firmware.cpp host.cpp host_stop.cpp image.cpp last_run.cpp launch.cpp
+  SOURCES guest_identity.cpp
+    agent.cpp at_rest.cpp disks.cpp disks_trash.cpp firmware.cpp host.cpp host_stop.cpp image.cpp last_run.cpp launch.cpp
     lifecycle.cpp part.cpp part_agent.cpp part_disks.cpp part_guard.cpp part_qemu.cpp part_reports.cpp part_size.cpp part_snapshots.cpp
     part_start.cpp qemu.cpp qemu_shape.cpp resize.cpp seed.cpp snapshot.cpp supervisor.cpp vm_entry.cpp vm_record.cpp
     firmware_disk.cpp keys_of_2023.cpp ovmf.cpp uefi_variables.cpp
@@ -23,5 +24,5 @@ blixard_library(vm
     "at_rest.cpp disks_trash.cpp part_agent.cpp part_disks.cpp part_snapshots.cpp"
     "part_qemu.cpp part_size.cpp part_start.cpp resize.cpp"
     "part_windows.cpp tpm.cpp windows.cpp"
-  LINK blixard_guard blixard_base blixard_disks blixard_figures blixard_messages blixard_proto blixard_words
+  LINK blixard_guard blixard_base blixard_disks blixard_figures blixard_keeper blixard_messages blixard_proto blixard_words
     nlohmann_json::nlohmann_json)

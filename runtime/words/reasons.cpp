@@ -7,6 +7,7 @@
 #include "runtime/words/events.hpp"
 #include "runtime/words/firmware.hpp"
 #include "runtime/words/fixes.hpp"
+#include "runtime/words/guest_identity.hpp"
 #include "runtime/words/health.hpp"
 #include "runtime/words/jobs.hpp"
 #include "runtime/words/keeping.hpp"
@@ -472,6 +473,7 @@ std::string say(const reason& why, std::uint32_t level, const namer& names) {
   if (out.empty()) out = of_command(v, why);
   if (out.empty()) out = of_disk(v, why);
   if (out.empty()) out = of_devices(why);
+  if (out.empty()) out = of_guest_identity(why);
   if (out.empty()) out = of_node(v, why);
   if (out.empty()) out = of_firmware(why);
   if (out.empty()) out = of_memory(v, why);

@@ -442,6 +442,8 @@ TEST(words, there_are_some_for_every_code) {
     known.insert(of_events);  // events_test.cpp
   EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
   known.insert(reason::STARTS_AFTER);
+  for (int code = reason::COPIES_NEED_AGENT; code <= reason::GUEST_NOT_RENEWED; ++code)
+    known.insert(code);  // the texts: the tests of a guest's identity
   EXPECT_EQ(say(make(reason::OPENED_SCREEN)), "opened its screen");
   known.insert(reason::OPENED_SCREEN);
   for (const auto& [why, text] : about_moves()) known.insert(why.code());
