@@ -91,6 +91,8 @@ enum class bug : std::uint8_t {
   disk_binds_nobody,     // a VM goes to any node, wherever its disk is
   lost_disk_comes_back,  // a disk that its owner gave up keeps its id, and is taken for the new one
   discard_keeps_memory,  // a node cannot tell that somebody has discarded saved memory
+  expires_by_calendar,   // a leader takes its own calendar for that of who gave a VM its time
+  old_limit_counts,      // a VM goes for a time limit that it does not have any more
   trash_keeps_nothing,   // the files of a VM that goes to the trash are removed all the same
   trash_outlives_files,  // a VM whose files were removed stays in the trash
 };

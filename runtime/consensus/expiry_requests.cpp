@@ -3,11 +3,14 @@
 #include <algorithm>
 
 #include "messages/cluster.pb.h"
+#include "runtime/base/planted.hpp"
 #include "runtime/consensus/stamped.hpp"
 #include "runtime/state/machine.hpp"
 
 namespace blixard::consensus {
 namespace {
+
+constexpr std::int64_t calendar_every_ms = 60'000;  // it may be set meanwhile
 
 /// 0: there is no such VM, it has no limit, or is being deleted.
 std::uint64_t counts_since(const pb::Vm* vm) {
@@ -36,13 +39,15 @@ void expiry_requests::look_at(vm_id id, const pb::Vm* vm, moment at) {
   if (known != counts_.end() && known->second.since_index == since) return;
   forget(id);
   if (since == 0) return;
-  const auto whole_ms = std::int64_t{vm->spec().ttl_seconds()} * 1000;
-  const auto left_ms = since > old_until_ ? whole_ms
-                                          : std::clamp<std::int64_t>(
-                                                vm->lifetime().ends_ms() - at.unix_ms, 0, whole_ms);
-  const auto due_ns = at.now_ns + static_cast<std::uint64_t>(left_ms) * 1'000'000;
-  counts_[id] = {since, due_ns};
-  by_due_.emplace(due_ns, id);
+  const auto whole_ns = std::uint64_t{vm->spec().ttl_seconds()} * 1'000'000'000;
+  auto wait_ns = since > old_until_ ? whole_ns : std::min(whole_ns, sets_clock_ns);
+  if (planted(bug::expires_by_calendar)) wait_ns = 0;
+  remember(id, {since, at.now_ns + wait_ns, at.now_ns + whole_ns});
+}
+
+void expiry_requests::remember(vm_id id, count c) {
+  counts_[id] = c;
+  by_due_.emplace(c.due_ns, id);
 }
 
 void expiry_requests::follow(const state::machine& m, bool has_leader, moment at) {
@@ -64,14 +69,20 @@ std::vector<slice> expiry_requests::due(const state::machine& m, moment at) {
   std::vector<pb::Command> out;
   while (!by_due_.empty() && by_due_.begin()->first <= at.now_ns && out.size() < at_once) {
     const auto id = by_due_.begin()->second;
-    const auto since = counts_.at(id).since_index;
+    const auto known = counts_.at(id);
+    const auto vm = m.vm(id);
     forget(id);
-    if (counts_since(m.vm(id).get()) != since) continue;
+    if (counts_since(vm.get()) != known.since_index) continue;
+    const auto left_ms = std::min(vm->lifetime().ends_ms() - at.unix_ms, calendar_every_ms);
+    if (at.now_ns < known.sure_ns && left_ms > 0) {
+      const auto next_ns = at.now_ns + static_cast<std::uint64_t>(left_ms) * 1'000'000;
+      remember(id, {known.since_index, std::min(next_ns, known.sure_ns), known.sure_ns});
+      continue;
+    }
     auto& expire = *out.emplace_back().mutable_vm_expire();
     expire.set_vm(id.value());
-    expire.set_since_index(since);
-    counts_[id] = {since, at.now_ns + again_ns};  // the command may get lost
-    by_due_.emplace(at.now_ns + again_ns, id);
+    expire.set_since_index(known.since_index);
+    remember(id, {known.since_index, at.now_ns + again_ns, known.sure_ns});  // it may get lost
   }
   return stamped(std::move(out), at.unix_ms);
 }

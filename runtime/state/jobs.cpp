@@ -7,6 +7,7 @@
 
 #include "messages/vm_copies.hpp"
 #include "messages/vm_job.hpp"
+#include "runtime/base/planted.hpp"
 #include "runtime/base/utf8.hpp"
 #include "runtime/state/events.hpp"
 #include "runtime/state/needs.hpp"
@@ -81,7 +82,9 @@ void remove_job(const at_work& w, const pb::Vm& vm, reason::Code why) {
 void expire_vm(const at_work& w, const pb::VmExpire& request, pb::Answer& answer) {
   const auto vm = w.vms_and_nodes.vm(vm_id{request.vm()});
   if (!vm) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
-  if (request.since_index() == 0 || request.since_index() != vm->lifetime().since_index())
+  const bool is_its =
+      request.since_index() != 0 && request.since_index() == vm->lifetime().since_index();
+  if (!is_its && !planted(bug::old_limit_counts))
     return refuse(answer, errc::conflict, "it has been given another time to live");
   answer.mutable_done();
   if (vm->desired() == pb::DESIRED_DELETED) return;

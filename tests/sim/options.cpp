@@ -142,6 +142,8 @@ constexpr std::array<std::string_view, bug_count> bugs{
     "disk_binds_nobody",
     "lost_disk_comes_back",
     "discard_keeps_memory",
+    "expires_by_calendar",
+    "old_limit_counts",
     "trash_keeps_nothing",
     "trash_outlives_files",
 };
