@@ -14,8 +14,8 @@ using nlohmann::json;
 constexpr std::array phase_names{"starting", "running", "paused", "exited"};
 constexpr std::array ended_names{"itself", "command", "lease", "start"};
 constexpr std::array trouble_names{"none", "loader_refused", "no_loader"};
-constexpr std::array kept_names{"none",    "saving",  "saved",     "not_saved",
-                                "loading", "resumed", "not_loaded"};
+constexpr std::array kept_names{"none",    "saving",  "saved",      "not_saved",
+                                "loading", "resumed", "not_loaded", "warm"};
 constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
 
 template <class Enum, std::size_t N>
@@ -73,6 +73,19 @@ json json_of(const tpm_plan& t) {
 tpm_plan tpm_in(const json& j) {
   return {j.value("program", ""), j.value("disk", ""), j.value("was_kept", false),
           j.value("is_new", false)};
+}
+
+json json_of(const warm_plan& w) {
+  return {{"index", w.index},
+          {"ram", w.ram},
+          {"state", w.state},
+          {"why_cold", w.why_cold},
+          {"is_held", w.is_held}};
+}
+
+warm_plan warm_in(const json& j) {
+  return {whole(j, "index", std::uint64_t{0}), j.value("ram", ""), j.value("state", ""),
+          j.value("why_cold", ""), j.value("is_held", false)};
 }
 
 json json_of(const kept_memory& k) {
@@ -147,6 +160,7 @@ std::string encode(const launch_plan& p) {
                    {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
                    {"tpm", json_of(p.tpm)},
+                   {"warm", json_of(p.warm)},
                    {"presses_keys", p.presses_keys},
                    {"network_space", p.network_space},
                    {"disks", p.disks},
@@ -191,6 +205,7 @@ std::string encode(const guard_state& s) {
                    {"frozen", s.frozen},
                    {"pauses", s.pauses},
                    {"kept", json_of(s.kept)},
+                   {"copies_memory", s.copies_memory},
                    {"wish", s.wish},
                    {"copies", s.copies},
                    {"tpm_kept", s.tpm_kept},
@@ -244,6 +259,7 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
   if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
+  if (const auto warm = j.find("warm"); warm != j.end()) p.warm = warm_in(*warm);
   p.presses_keys = j.value("presses_keys", false);
   p.network_space = j.value("network_space", std::string{});
   p.disks = j.value("disks", std::vector<std::string>{});
@@ -289,6 +305,7 @@ tl::expected<guard_state, error> decode_state(std::string_view text) try {
   s.frozen = j.value("frozen", false);
   s.pauses = j.value("pauses", false);
   if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
+  s.copies_memory = j.value("copies_memory", false);
   s.wish = j.value("wish", "");
   s.copies = j.value("copies", "");
   s.tpm_kept = j.value("tpm_kept", false);

@@ -61,6 +61,15 @@ struct tpm_plan {
   bool is_new = false;    // whatever is there
 };
 
+/// A start that was to be from the memory of a snapshot (runtime/vm/part_warm.hpp).
+struct warm_plan {
+  std::uint64_t index = 0;  // pb::WarmStart.planned_index; 0: none was
+  std::string ram;          // paths of its two files; empty: the guest boots instead
+  std::string state;
+  std::string why_cold;  // then: a pb::Why, in hex
+  bool is_held = false;  // its programs do not go on yet, and it does not count as running
+};
+
 /// One start of a VM, resolved to the last argument.
 struct launch_plan {
   std::uint64_t vm = 0;
@@ -93,6 +102,7 @@ struct launch_plan {
   bool resumes = false;             // qemu: its guest goes on from name_of::memory
   bool suspends_with_host = false;  // qemu: a guard that is told to end saves its memory there
   tpm_plan tpm;
+  warm_plan warm;
   bool presses_keys = false;  // qemu: an installer on a CD waits for one (part_windows.hpp)
   copied_disks copied;
   /// qemu: ids of the disks that the node has made, in order, and what is in the ports in which
@@ -116,6 +126,8 @@ struct launch_plan {
 inline constexpr int guard_monitor_fd = 3;
 /// And that of the pair to swtpm: behind those of the disks, before those of the links.
 inline constexpr int tpm_fd = 99;
+/// And warm_plan::ram.
+inline constexpr int ram_fd = 98;
 
 enum class guard_phase : std::uint8_t { starting, running, paused, exited };
 /// Who ended a VM.
@@ -128,7 +140,16 @@ enum class ended_by : std::uint8_t {
 
 /// What a guard does with its guest's memory and name_of::memory (memory_keeper.hpp).
 struct kept_memory {
-  enum class step : std::uint8_t { none, saving, saved, not_saved, loading, resumed, not_loaded };
+  enum class step : std::uint8_t {
+    none,
+    saving,
+    saved,
+    not_saved,
+    loading,
+    resumed,
+    not_loaded,
+    warm,  // as resumed, from warm_plan's files
+  };
   step is = step::none;
   std::uint64_t order = 0;  // that came with the word `suspend`; 0: its host shuts down
   std::uint64_t bytes = 0;  // of the file, so far
@@ -191,6 +212,7 @@ struct guard_state {
   /// qemu: `stop` and `cont` are words to the guard, who knows why else the guest stands still.
   bool pauses = false;
   kept_memory kept;
+  bool copies_memory = false;  // qemu: the guard knows the word `copy-memory`
   std::string wish;    // copies::wish, to be carried to the cluster (disk_copies.hpp); empty: none
   std::string copies;  // for a person: what is wrong with them
   bool tpm_kept = false;    // the state of this run's TPM has reached its disk

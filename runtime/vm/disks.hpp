@@ -33,7 +33,6 @@
 #include "messages/unique_fd.hpp"
 #include "runtime/vm/qemu.hpp"
 #include "runtime/vm/vm_record.hpp"
-#include "runtime/vm/warm_files.hpp"
 
 namespace blixard::pb {
 class KeptFiles;
@@ -115,7 +114,6 @@ struct vm_files {
   bool keeps_disks = false;             // they stay when it is deleted
   bool keeps_folder = false;            // so does its work folder, without its secrets
   bool goes_to_trash = false;           // so does what its owner gave up
-  warm_source warm = {};                // as long as no start of it is known to the cluster
 };
 [[nodiscard]] vm_files files_of(const pb::Vm& vm, cluster_id cluster);
 

@@ -43,6 +43,9 @@ struct launch_context {
   const machine_shape* incoming = nullptr;
   std::string data_dir = {};                                    // where images are
   const std::map<std::string, std::string>* devices = nullptr;  // of this host; null: none
+  /// With `incoming`: that is a snapshot's, and this is a new run. Makes the two fit each other,
+  /// once the request is whole.
+  std::function<tl::expected<void, error>(qemu_request&)> fit = {};
 };
 
 /// The wish behind a pb::Vm, with the defaults where the policy has zeros.

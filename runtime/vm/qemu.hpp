@@ -77,6 +77,7 @@ struct qemu_request {
   std::vector<plugged_memory> more_memory;
   std::vector<std::string> disk_ports;  // the id of the disk in each; none: in their order
   bool user_network = false;            // also without `ports`
+  bool maps_ram = false;  // its memory begins as the file on ram_fd, which stays as it is
 };
 
 /// With so many address bits a q35 has room for so much memory, with what comes while it runs.

@@ -71,6 +71,9 @@ class disk_snapshot {
     std::function<void(bool still)> stand_still;  // or go on; empty: it does not run
     std::function<std::uint64_t()> now_ms;
     guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
+    /// Saves what else is of that moment, while the guest stands still. Then nothing is frozen.
+    /// Calls back once, unless the snapshot is gone by then.
+    std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
   };
 
   /// `places`: of the first of facts.disks. Those behind them are small, and are copied as files

@@ -26,6 +26,7 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/limits.hpp"
+#include "messages/reasons.pb.h"
 #include "runtime/copies/entries.hpp"
 #include "runtime/guard/console.hpp"
 #include "runtime/guard/lease.hpp"
@@ -55,6 +56,7 @@ struct disks_made {
   error failure{.code = errc::ok};  // ended: ok, or why not
   std::string how_far;              // until then, for a person
   bool of_media = false;            // it is about CDs, which were only to be fetched
+  pb::Why memory_failure = {};      // ended well, but for the files of memory_format: why
 };
 
 struct supervisor_options {
