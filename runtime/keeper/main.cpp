@@ -138,7 +138,7 @@ failure keeper::renew(const order& copy) const {
   if (const auto wrong = reseed(copy); !wrong.empty()) return wrong;
   if (const auto wrong = set_clock(copy.unix_ms); !wrong.empty()) return wrong;
   std::array<text, links_max> about;
-  constexpr std::size_t fixed = 7;
+  constexpr std::size_t fixed = 8;
   const auto former_name = read_file(text{"/proc/sys/kernel/hostname"});
   auto line = former_name.view();
   const text former{take_until(line, '\n')};
@@ -148,7 +148,8 @@ failure keeper::renew(const order& copy) const {
                                                       "renew",
                                                       copy.hostname.data(),
                                                       former.c_str(),
-                                                      copy.machine_id.data()};
+                                                      copy.machine_id.data(),
+                                                      copy.instance_id.data()};
   const std::string_view name{copy.hostname.data()};
   if (const long result = call(__NR_sethostname, name.data(), name.size()); result < 0)
     return unless(result, "set its host name");

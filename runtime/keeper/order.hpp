@@ -42,10 +42,11 @@ struct order {
   std::uint64_t unix_ms = 0;
   std::array<std::uint8_t, 32> entropy{};
   std::array<char, 40> machine_id{};
+  std::array<char, 40> instance_id{};  // as cloud-init will be told at the next boot
   std::array<char, 72> hostname{};
   std::array<link, links_max> links{};
 };
-static_assert(sizeof(order) == 168 + links_max * 96, "nothing stands between its parts");
+static_assert(sizeof(order) == 208 + links_max * 96, "nothing stands between its parts");
 static_assert(sizeof(order) <= 4096, "a pipe keeps it in one piece");
 
 }  // namespace blixard::keeper

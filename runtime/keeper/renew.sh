@@ -1,13 +1,13 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2015
 # The part of a copy's new identity that is in files and in the system's own services. The keeper runs it when
 # entropy, clock, host name and addresses are new. All other programs are held, systemd too: they get their
 # signals when they go on. Under emulation each fork takes 50 ms or more, so the shell does what it can itself.
 #
-#   renew NAME FORMER-NAME MACHINE-ID ["LINK INDEX FORMER-MAC MAC set|ask"]...
+#   renew NAME FORMER-NAME MACHINE-ID INSTANCE-ID ["LINK INDEX FORMER-MAC MAC set|ask"]...
 #
 # Where it fails, its last line says why.
-name=$1 former=$2 id=$3
-shift 3
+name=$1 former=$2 id=$3 instance=$4
+shift 4
 
 fail() {
   echo "$*"
@@ -75,15 +75,22 @@ link() {
   for mode in 1 0; do echo $mode >"/proc/sys/net/ipv6/conf/$1/addr_gen_mode"; done # that has removed fe80::
 }
 
+# for_networkd FILE LINK...: that file is for the new hardware address, too, and leaves the address that is set.
 # Until the next boot, at which cloud-init writes the file anew.
 for_networkd() {
   more=/run/systemd/network/${1##*/}.d
-  mkdir -p "$more" || fail "cannot write $more"
-  {
-    if grep -qis "^MACAddress=.*$4" "$1" "$more/blixard-$3.conf"; then printf '[Match]\nMACAddress=%s\n' "$5"; fi
-    if [ "$6" = set ]; then printf '[Network]\nKeepConfiguration=yes\n'; fi
-  } >"$more/new"
-  mv "$more/new" "$more/blixard-$3.conf"
+  ours=$more/blixard-$3.conf
+  match=''
+  for known in "$1" "$ours"; do
+    [ -e "$known" ] || continue
+    while read -r line; do
+      case "$line" in MACAddress=*"$4"*) match=yes ;; esac
+    done <"$known"
+  done
+  mkdir -p "$more" && {
+    [ -z "$match" ] || printf '[Match]\nMACAddress=%s\n' "$5"
+    [ "$6" = ask ] || printf '[Network]\nKeepConfiguration=yes\n'
+  } >"$ours" || fail "cannot write $ours"
   signal KILL systemd-networkd
 }
 
@@ -111,6 +118,15 @@ ssh_keys() {
   tell_sshd
 }
 
+later() {
+  for kind in $kinds; do make_key "$kind"; done
+  [ -z "$kinds" ] || tell_sshd
+  sync
+  # At its first boot cloud-init takes the copy for new, and would change the keys that clients know by then.
+  marks=/var/lib/cloud/instances/$instance/sem
+  [ -d /var/lib/cloud/instances ] && mkdir -p "$marks" && : >"$marks/config_ssh"
+}
+
 clients='' kinds=''
 names
 # shellcheck disable=SC2086
@@ -126,7 +142,5 @@ done
 for client in $clients; do
   { xargs -0 env <"$client"; rm -f "$client"; } >/dev/null 2>&1 &
 done
-if [ -n "$kinds" ]; then
-  { for kind in $kinds; do make_key "$kind"; done; tell_sshd; } >/dev/null 2>&1 &
-fi
+if [ -d /etc/ssh ] || [ -e /etc/machine-id ]; then later >/dev/null 2>&1 & fi
 exit 0

@@ -72,6 +72,7 @@ keeper::order order_for(keeper::verb what, const guest_identity& who) {
   keeper::order out{.what = what, .hold_ms = identity_step::hold_ms};
   constexpr std::size_t hostname_max = 64;  // of Linux
   put(out.hostname, std::string_view{who.hostname}.substr(0, hostname_max));
+  put(out.instance_id, who.uuid);
   out.link_count = static_cast<std::uint32_t>(std::min(who.links.size(), keeper::links_max));
   for (std::size_t i = 0; i < out.link_count; ++i) {
     const auto& from = who.links[i];

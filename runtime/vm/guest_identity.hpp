@@ -8,7 +8,8 @@
 // source it waits for hold_ms of the guest's running time at most; in a copy it never gives up.
 //
 // Each step is a pure state machine, which is given a way to ask and the time, as guest_command.
-// The guest's file systems must not be frozen, and its links may be up all the time.
+// The guest's file systems must not be frozen; its links may be up. The QEMU of a copy has another
+// UUID than that of its source: the keeper knows by that where it is.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +36,7 @@ struct guest_identity {
     std::string address;  // empty: it comes from a LAN
     std::string address6;
   };
-  std::string uuid;  // of its machine, as QEMU is told; a copy has another one than its source
+  std::string uuid;  // the `instance_id` of make_seed()
   std::string hostname;
   std::vector<link> links;  // in the order of its cards; a copy has as many as its source
 };

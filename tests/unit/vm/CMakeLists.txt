@@ -15,6 +15,8 @@ blixard_test(vm_screen_test SOURCES screen_test.cpp LINK blixard_vm)
 blixard_test(vm_agent_test SOURCES agent_test.cpp health_test.cpp
   LINK blixard_vm nlohmann_json::nlohmann_json)
 
+blixard_test(vm_identity_test SOURCES guest_identity_test.cpp LINK blixard_vm nlohmann_json::nlohmann_json)
+
 blixard_test(vm_supervisor_test SOURCES succession_test.cpp supervisor_test.cpp
   LINK blixard_vm TIMEOUT 300)
 target_compile_definitions(vm_supervisor_test PRIVATE
