@@ -3,6 +3,7 @@
 order of their names. The guest is that of scripts/guest, emulated.
 """
 import functools
+import os
 import pathlib
 import re
 import shutil
@@ -55,11 +56,13 @@ class Service(unittest.TestCase):
         except NoMachine as why:  # nothing of the package is there yet
             raise unittest.SkipTest(f"no systemd can run here: {why}") from why
         cls.root = cls.machine.root
-        made = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, stdout=subprocess.PIPE, text=True)
-        subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+        usual = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, stdout=subprocess.PIPE, text=True)
+        cls.guest = usual.stdout.strip() + "-agent"  # as the service makes it
+        subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL,
+                       env={**os.environ, "BLIXARD_GUEST_DIR": cls.guest})
         # There is no mirror of Debian's there to make it from.
         (cls.root / "var/cache/blixard").mkdir()
-        subprocess.run(["cp", "-r", made.stdout.strip(), cls.root / "var/cache/blixard/guest"], check=True)
+        subprocess.run(["cp", "-r", cls.guest, cls.root / "var/cache/blixard/guest"], check=True)
 
     def run_there(self, *words, **more):
         return self.machine.run(*words, **more).stdout.strip()
@@ -195,9 +198,8 @@ class Service(unittest.TestCase):
         self.install()
         (self.root / SETTINGS).write_text("id = 1\nbootstrap = true\n")
         kept = self.root / "var/cache/blixard/guest"
-        made = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, stdout=subprocess.PIPE, text=True)
         kept.parent.mkdir(exist_ok=True)
-        subprocess.run(["cp", "-r", made.stdout.strip(), kept], check=True)
+        subprocess.run(["cp", "-r", self.guest, kept], check=True)
         self.run_there("systemctl", "start", "blixard")
         self.run_there("blixard", "vm", "create", "web")
         self.run_there("blixard", "wait", "vm", "web", "--timeout", DEADLINE_SECONDS)
