@@ -3,7 +3,7 @@ blixard_library(guard
   SOURCES cgroup.cpp child.cpp console.cpp console_files.cpp console_input.cpp disk_copies.cpp disk_fitter.cpp
     disk_plugs.cpp ending.cpp files.cpp freezer.cpp
     guard.cpp guard_control.cpp guard_disks.cpp guard_move.cpp lease.cpp lease_watch.cpp machine_shape.cpp memory_digest.cpp memory_stream.cpp
-    memory_file.cpp memory_keeper.cpp
+    memory_file.cpp memory_keeper.cpp ram_shield.cpp
     uefi_watch.cpp
     guard_tpm.cpp tpm_slots.cpp
     monitor.cpp qemu_names.cpp qmp.cpp record.cpp spawn.cpp tap.cpp

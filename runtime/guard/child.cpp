@@ -19,6 +19,7 @@
 #include "runtime/base/process.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/cgroup.hpp"
+#include "runtime/guard/ram_shield.hpp"
 #include "runtime/guard/tap.hpp"
 
 namespace blixard::vm {
@@ -73,6 +74,7 @@ void place_files(const child_files& files, int error_pipe) {
   int next = guard_monitor_fd;
   for (const int disk : files.disks) move(disk, ++next);
   if (files.tpm >= 0) move(files.tpm, tpm_fd);
+  if (files.ram >= 0) move(files.ram, ram_fd);
   next = first_tap_fd;
   for (const int tap : files.taps) move(tap, next++);
   // Locks hold as long as a descriptor of theirs is open.
@@ -92,6 +94,7 @@ void place_files(const child_files& files, int error_pipe) {
   if (::getppid() != r.guard) ::_exit(127);
   reset_signals(r.files.monitor >= 0);
   if (r.cgroup_procs >= 0 && ::write(r.cgroup_procs, "0", 1) != 1) fail_exec(r.error_pipe);
+  if (r.files.shield >= 0 && !ram_shield::raise(r.files.shield)) fail_exec(r.error_pipe);
   const rlimit no_core{0, 0};
   ::setrlimit(RLIMIT_CORE, &no_core);
   if (::chdir(r.directory) != 0 || ::dup2(r.files.input, 0) < 0 || ::dup2(r.files.output, 1) < 0 ||

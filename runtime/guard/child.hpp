@@ -71,6 +71,8 @@ struct child_files {
   std::vector<int> disks;       // QEMU's ends of copied disks; become those after it
   std::vector<int> taps;        // become those from first_tap_fd on
   int tpm = -1;                 // becomes tpm_fd
+  int ram = -1;                 // becomes ram_fd
+  int shield = -1;              // for ram_shield::raise()
 };
 
 struct child_process {

@@ -125,6 +125,8 @@ void guard::end_before_start(ended_by by, std::string reason) {
   state_.phase = guard_phase::exited;
   state_.by = by;
   state_.reason = std::move(reason);
+  if (by == ended_by::start && !plan_.warm.ram.empty())  // it may still be able to boot
+    state_.kept = {.is = kept_memory::step::not_loaded, .why = state_.reason};
   console_->note("not started: " + state_.reason);
 }
 
@@ -146,7 +148,8 @@ tl::expected<std::string, error> guard::prepare_place() {
     fitter_.emplace(plan_, *monitor_, disks_, state_);
     memory_.emplace(*monitor_, state_.memory, plan_.incoming);
     move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
-    keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes);
+    keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
+    state_.copies_memory = true;
     state_.halted = plan_.incoming;
   }
   if (!plan_.copied.folders.empty()) {
@@ -173,6 +176,15 @@ tl::expected<std::vector<unique_fd>, error> guard::open_taps() {
 tl::expected<unique_fd, error> guard::start_tpm() {
   if (plan_.tpm.program.empty() || !monitor_) return unique_fd{};
   return tpm_.emplace(plan_, *monitor_, state_).start(lock_.get(), cgroup_);
+}
+
+tl::expected<void, error> guard::open_ram(child_files& files) {
+  if (plan_.warm.ram.empty()) return {};
+  return ram_shield::open(plan_.warm.ram).map([&](ram_shield shield) {
+    files.ram = shield.ram();
+    files.shield = shield.socket();
+    shield_ = std::move(shield);
+  });
 }
 
 bool guard::start() {
@@ -218,12 +230,13 @@ bool guard::start() {
   for (const auto& tap : *taps) files.taps.push_back(tap.get());
   const auto child = start_tpm().and_then([&](const unique_fd& tpm) {
     files.tpm = tpm.get();
-    return start_child(plan_, *directory, files, cgroup_);
+    return open_ram(files).and_then([&] { return start_child(plan_, *directory, files, cgroup_); });
   });
   if (!child) {
     end_before_start(ended_by::start, child.error().message);
     return false;
   }
+  if (shield_) shield_->listen();
   if (monitor_) monitor_->remote.reset();
   if (disks_) disks_->remote.clear();
   input_ = std::move(input->write);
@@ -248,7 +261,8 @@ void guard::turn() {
                           {monitor_ ? monitor_->fd() : -1, POLLIN, 0},
                           {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
                           {memory_ ? memory_->fd() : -1, POLLIN, 0},
-                          {tpm_ ? tpm_->fd() : -1, POLLIN, 0}};
+                          {tpm_ ? tpm_->fd() : -1, POLLIN, 0},
+                          {shield_ ? shield_->fd() : -1, POLLIN, 0}};
   const std::size_t fixed = fds.size();
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
@@ -263,6 +277,7 @@ void guard::turn() {
   if (fds[6].revents != 0 && !frozen_) on_disks();
   if (fds[7].revents != 0) memory_->read();
   if (fds[8].revents != 0) tpm_->read();
+  if (fds[9].revents != 0) shield_->answer(fds[9].revents);
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
@@ -290,7 +305,20 @@ void guard::on_monitor() {
   if (disks_) disks_->look_at(*monitor_);
 }
 
+/// Whoever has asked for it may be gone by its end.
+void guard::copy_memory(std::vector<unique_fd> files) {
+  if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() || state_.is_leaving ||
+      state_.kept.is == kept_memory::step::saving)
+    return;
+  copies_memory_ = true;
+  memory_->send(std::move(files.front()), {.answers = false, .stops_first = true}, guest_ms());
+}
+
 void guard::on_memory() {
+  if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
+    copies_memory_ = false;
+    memory_->go_on();
+  }
   const bool has_news = memory_->tick(guest_ms());
   if (!has_news && move_->is_idle()) return;
   if (!killed_by_ && !move_->work(guest_ms()))
@@ -454,7 +482,8 @@ bool guard::suspends_with_host() {
   using step = kept_memory::step;
   if (!keeper_ || asked_) return false;
   if (keeper_->may_be_ended())
-    kill_vm(ended_by::command, "it stays suspended, since " + stop_cause_);
+    kill_vm(ended_by::command,
+            (plan_.resumes ? "it stays suspended, since " : "not started, since ") + stop_cause_);
   const auto& kept = state_.kept;
   if (kept.is == step::loading || kept.is == step::saving || kept.is == step::saved) return true;
   if (kept.is == step::not_saved && kept.order == 0) return false;
@@ -474,6 +503,7 @@ void guard::keep_memory() {
   if (kept.is == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + kept.why);
   if (kept.is != was && kept.is == step::not_saved) console_->note("not suspended: " + kept.why);
   if (kept.is != was && kept.is == step::resumed) console_->note("resumed with its saved memory");
+  if (kept.is != was && kept.is == step::warm) console_->note("began with a snapshot's memory");
   on_memory();
   publish(false);
 }

@@ -122,6 +122,8 @@ void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
       keeper_->save(parse_unsigned(command.substr(suspend.size())).value_or(0), guest_ms());
   } else if (command == "unsuspend") {
     if (keeper_) keeper_->cancel();
+  } else if (command == "copy-memory") {
+    copy_memory(std::exchange(files, {}));
   } else if (command == "close") {
     if (disks_) disks_->close();
   } else if (command == "kill") {

@@ -23,6 +23,7 @@
 #include "runtime/guard/memory_keeper.hpp"
 #include "runtime/guard/memory_stream.hpp"
 #include "runtime/guard/monitor.hpp"
+#include "runtime/guard/ram_shield.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/guard/uefi_watch.hpp"
 
@@ -48,6 +49,8 @@ class guard {
   tl::expected<std::vector<unique_fd>, error> open_taps();
   /// QEMU's end of the way to it; none: the guest has no TPM.
   tl::expected<unique_fd, error> start_tpm();
+  /// The file that the guest's memory begins as, where it does.
+  tl::expected<void, error> open_ram(child_files& files);
   bool start();
   void turn();
   void conclude();
@@ -70,6 +73,7 @@ class guard {
   void on_control(int fd);
   void on_monitor();
   void on_memory();
+  void copy_memory(std::vector<unique_fd> files);
   void decide(std::string_view json);
   void on_disks();
   [[nodiscard]] bool is_halted() const;
@@ -114,6 +118,8 @@ class guard {
   std::optional<guard_move> move_;        // the same
   std::optional<memory_keeper> keeper_;   // the same
   std::optional<guard_tpm> tpm_;          // where the guest has one
+  std::optional<ram_shield> shield_;      // where its memory begins as a file
+  bool copies_memory_ = false;            // for a snapshot: the guest goes on when it has gone
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;

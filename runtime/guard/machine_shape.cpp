@@ -169,6 +169,14 @@ void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_
   std::make_shared<describing>(std::move(execute), std::move(*shape), std::move(done))->begin();
 }
 
+std::string qemu_version_in(const std::string& answer) {
+  const auto all = json::parse(answer, nullptr, false);
+  const auto qemu = all.find("qemu");
+  if (qemu == all.end() || !qemu->is_object()) return {};
+  const auto part = [&](const char* key) { return qemu->value(key, json{}).dump(); };
+  return part("major") + "." + part("minor") + "." + part("micro");
+}
+
 std::string cpu_features_in(std::string_view text) {
   std::set<std::string> words;
   for (const auto& word : json::parse(text, nullptr, false)) {

@@ -109,6 +109,8 @@ using qmp_execute = std::function<void(const char* command, std::string argument
 void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_state& state,
                       std::function<void(tl::expected<machine_shape, error>)> done);
 
+/// Of QEMU's answer to `query-version`: "7.2.15". Pure.
+[[nodiscard]] std::string qemu_version_in(const std::string& answer);
 /// Of QEMU's answer about the property `feature-words` of a processor. Pure.
 [[nodiscard]] std::string cpu_features_in(std::string_view json);
 /// Whether a guest of `wanted` may go on in a QEMU that was started for it and is `has`. Pure.

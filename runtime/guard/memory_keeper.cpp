@@ -14,15 +14,6 @@
 namespace blixard::vm {
 namespace {
 
-/// Of QEMU's answer to `query-version`: "7.2.15".
-std::string version_in(const std::string& answer) {
-  const auto all = nlohmann::json::parse(answer, nullptr, false);
-  const auto qemu = all.find("qemu");
-  if (qemu == all.end() || !qemu->is_object()) return {};
-  const auto part = [&](const char* key) { return qemu->value(key, nlohmann::json{}).dump(); };
-  return part("major") + "." + part("minor") + "." + part("micro");
-}
-
 /// Whether a QEMU that is `now` may be given that memory. A q35 has its version in its name, and
 /// is the same machine in a later QEMU.
 tl::expected<void, error> check_fit(const memory_header& saved, const memory_header& now) {
@@ -62,9 +53,9 @@ std::vector<std::string> disk_files_in(const std::string& nodes) {
 }
 
 memory_keeper::memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state,
-                             bool resumes)
-    : qemu_(qemu), stream_(stream), state_(state), kept_(state.kept) {
-  if (!resumes) return;
+                             bool resumes, std::string warm)
+    : qemu_(qemu), stream_(stream), state_(state), kept_(state.kept), warm_(std::move(warm)) {
+  if (!resumes && warm_.empty()) return;
   kept_.is = step::loading;
   stage_ = stage::waits;
 }
@@ -122,7 +113,7 @@ void memory_keeper::ask_qemu() {
   disk_files_.clear();
   // Answers come in order, and if one does not, neither do those behind it.
   qemu_.ask("query-version", {}, -1, [this](const auto& answer) {
-    if (answer) header_.qemu = version_in(*answer);
+    if (answer) header_.qemu = qemu_version_in(*answer);
   });
   qemu_.ask("query-named-block-nodes", {}, -1, [this](const auto& answer) {
     if (answer) disk_files_ = disk_files_in(*answer);
@@ -161,8 +152,9 @@ void memory_keeper::begin_saving(unique_fd theirs) {
 }
 
 void memory_keeper::begin_loading(unique_fd theirs) {
-  auto file = memory_file::open(name_of::memory);
+  auto file = memory_file::open(warm_.empty() ? name_of::memory : warm_);
   if (!file) return fail(file.error().message);
+  if (!warm_.empty()) file->header.disks.clear();  // its disks are new ones
   if (const auto fits = check_fit(file->header, header_); !fits) return fail(fits.error().message);
   file_ = std::move(*file);
   job_ = std::async(std::launch::async, [this] { return file_->give(socket_.get(), bytes_); });
@@ -198,6 +190,7 @@ void memory_keeper::commit() {
   stage_ = stage::commits;
   kept_.bytes = bytes_.load(std::memory_order_relaxed);
   socket_.reset();
+  if (!saves() && !warm_.empty()) return committed({});
   const auto name_it = [this]() -> outcome {
     for (const auto& path : disk_files_) {  // QEMU has written its last byte to them
       auto mark = mark_of(path);
@@ -219,7 +212,7 @@ void memory_keeper::committed(const outcome& done) {
   if (!done) return fail(done.error().message);
   stage_ = stage::idle;
   if (saves()) return set(step::saved);
-  set(step::resumed);
+  set(warm_.empty() ? step::resumed : step::warm);
   stream_.go_on();
   freeing_ =
       std::async(std::launch::async, [gone = std::move(file_->fd)]() mutable { gone.reset(); });
@@ -257,7 +250,7 @@ void memory_keeper::qemu_ended() {
   // A QEMU that was killed may do better the next time. One that gives up says why.
   if (!done)
     set(step::not_loaded, done.error().message);
-  else if (state_.exit_code > 0)
+  else if (state_.exit_code > 0 || !warm_.empty())
     set(step::not_loaded,
         "QEMU could not load it" + (file_ && file_->header.qemu != header_.qemu
                                         ? " (version " + file_->header.qemu + " has saved it)"

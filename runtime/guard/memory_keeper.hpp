@@ -34,8 +34,10 @@ class memory_keeper {
   static constexpr std::uint64_t tell_every_ms = 5000;
   static constexpr std::uint64_t disks_wait_ms = 30'000;  // of saving
 
-  /// All outlive this; it writes state.kept. `resumes`: as in launch_plan.
-  memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes);
+  /// All outlive this; it writes state.kept. `resumes`: as in launch_plan. `warm`: as
+  /// warm_plan::state; that file is loaded in the same way, and stays.
+  memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state, bool resumes,
+                std::string warm = {});
   ~memory_keeper() { qemu_ended(); }
   memory_keeper(const memory_keeper&) = delete;
   memory_keeper& operator=(const memory_keeper&) = delete;
@@ -74,6 +76,7 @@ class memory_keeper {
   memory_stream& stream_;
   const guard_state& state_;
   kept_memory& kept_;
+  const std::string warm_;
   stage stage_ = stage::idle;
   bool changed_ = false;
   bool cancelled_ = false;

@@ -11,7 +11,9 @@ blixard_library(vm
     part_screen.cpp screen_pictures.cpp screen_viewers.cpp
     memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp
     part_windows.cpp tpm.cpp windows.cpp
+    memory_split.cpp part_memory_snapshot.cpp part_warm.cpp
   TOGETHER
+    "part_memory_snapshot.cpp part_warm.cpp"
     "move_question.cpp part_arrival.cpp part_departure.cpp"
     "guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp"
     "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"

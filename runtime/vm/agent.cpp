@@ -74,6 +74,15 @@ void guest_agent::ask(agent_question question, agent_handler done, std::uint64_t
   due_ms_ = now_ms;
 }
 
+void guest_agent::connect(std::uint64_t now_ms) {
+  if (fd_) return;
+  auto fd = connect_unix(directory_, name_of::agent);
+  if (!fd) return;
+  fd_ = std::move(*fd);
+  watch_(fd_.get());
+  used_ms_ = now_ms;
+}
+
 void guest_agent::ask_first(agent_question question, agent_handler done, std::uint64_t now_ms) {
   const auto until_ms = now_ms + question.within_ms;
   waiting_.push_front({std::move(question), std::move(done), until_ms, true});
@@ -193,10 +202,8 @@ void guest_agent::begin_next() {
   current_->until_ms = now_ms_ + current_->question.within_ms;
   lines_ = 0;
   if (in_step_) return send_question();
-  auto fd = connect_unix(directory_, name_of::agent);
-  if (!fd) return;  // as an agent that says nothing: who tries again does not turn in circles
-  fd_ = std::move(*fd);
-  watch_(fd_.get());
+  connect(now_ms_);
+  if (!fd_) return;  // as an agent that says nothing: who tries again does not turn in circles
   sync_ = std::max(sync_ + 1, now_ms_);  // another one than that of an earlier process
   // The first byte makes the agent drop half a question.
   unsent_ = "\xff" + line_for_agent("guest-sync", R"({"id":)" + std::to_string(sync_) + "}");

@@ -87,6 +87,9 @@ class guest_agent {
   /// `done` is called once: by work() or reset(), or at once where too many wait.
   void ask(agent_question question, agent_handler done, std::uint64_t now_ms);
 
+  /// Before anybody asks, for idle_ms. Nothing is sent.
+  void connect(std::uint64_t now_ms);
+
   /// Before all who wait.
   void freeze(std::uint64_t now_ms);
   /// Of the last freeze(). Nothing: it has not answered yet.

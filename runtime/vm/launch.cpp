@@ -294,6 +294,13 @@ tl::expected<void, error> give_devices(qemu_request& r, const pb::Vm& vm,
   return devices_of(vm, context).map([&r](qemu_devices all) { r.devices = std::move(all); });
 }
 
+tl::expected<void, error> take_incoming(qemu_request& r, const launch_context& context) {
+  if (context.incoming == nullptr) return {};
+  if (context.fit)
+    if (auto fitted = context.fit(r); !fitted) return fitted;
+  return take_shape(r, *context.incoming);
+}
+
 tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
                                     const launch_context& context) {
   const auto& spec = vm.spec();
@@ -354,8 +361,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (vm.has_test()) look_like_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;
-  if (context.incoming != nullptr)
-    if (auto same = take_shape(r, *context.incoming); !same) return same;
+  if (auto same = take_incoming(r, context); !same) return same;
   auto argv = qemu_argv(r);
   if (!argv) return tl::unexpected(argv.error());
   facts.opened = facts.opened || !r.disk_image.empty() || !r.disks.empty();
@@ -461,7 +467,8 @@ std::string format_in(const launch_plan& plan, const std::string& image) {
 }
 
 tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_context& context) {
-  const pb::Vm vm = context.incoming != nullptr ? as_it_runs_here(wanted) : as_it_starts(wanted);
+  const bool goes_on = context.incoming != nullptr && !context.fit;
+  const pb::Vm vm = goes_on ? as_it_runs_here(wanted) : as_it_starts(wanted);
   launch_plan plan;
   plan.vm = vm.id();
   plan.generation = vm.generation();

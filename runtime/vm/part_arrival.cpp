@@ -200,6 +200,8 @@ void vm_arrival::describe(pb::VmReport_One& report) const {
 
 void move_aftermath::heard(const guard_state& before) {
   if (!vm_.state.wants_locks) claim_ms_ = 0;
+  // A copy gets the time with its identity.
+  if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
   has_stood_ = has_stood_ || before.memory.is == memory_state::step::whole ||
                before.memory.is == memory_state::step::flowing;
 }

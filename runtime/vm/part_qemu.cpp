@@ -194,6 +194,7 @@ void qemu_line::on_disk_error(const std::string& event) {
 
 /// The machine is; its guest, where it is one that says so, may still boot, or hang in that.
 void qemu_line::is_up() {
+  if (vm_.plan.warm.is_held) return vm_.life.boots(vm_.now_ms);
   if (qmp_ && !std::exchange(announced_, true)) announce();
   if (vm_.plan.ready_text.empty() || vm_.state.ready)
     vm_.life.started(vm_.now_ms);

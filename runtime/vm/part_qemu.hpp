@@ -29,6 +29,8 @@ class qemu_line final : public vm_part {
 
   /// A LAN that has seen the VM behind another host learns where it is now.
   void announce();
+  /// What has kept the guest from counting as running does so no more.
+  void look() { ask_status(); }
   void press_power_button();
   void pause();
   void resume();

@@ -32,6 +32,10 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
     return no(errc::unavailable, "waits for a node that has a copy of its disk",
               "try again in a moment");
   if (!busy.empty()) return no(errc::unavailable, busy, "try again in a moment");
+  if (order.memory) {
+    if (const auto possible = memory_.check(); !possible) return fail(possible.error());
+    return take_with_memory(std::move(order));
+  }
   snapshot_facts facts{.vm = vm_.id, .disks = disks_to_keep()};
   if (vm_.is_up()) {
     snapshot_ = make(vm_.life.now() == condition::running);
@@ -50,6 +54,15 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
   facts.still = std::move(*locks);
   copied_still_ = facts.still;
   order.done(std::move(facts));
+}
+
+void vm_snapshots::take_with_memory(snapshot_order order) {
+  const auto target = order.target;
+  memory_.prepare(target, [this, order = std::move(order)](const memory_snapshot::outcome& ready) {
+    if (!ready) return order.done(tl::unexpected(ready.error()));
+    snapshot_ = make(true, true);
+    snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
+  });
 }
 
 std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
@@ -109,7 +122,7 @@ tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const 
 }
 
 /// `runs`: the guest may be told to stand still for a moment.
-std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
+std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs, bool with_memory) {
   const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
   const auto shape = decode_shape(vm_.plan.shape);
   std::vector<disk_snapshot::place> places;
@@ -127,6 +140,7 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs) {
   if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
+  if (with_memory) guest.save_memory = [this](auto then) { memory_.save(std::move(then)); };
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 
@@ -140,10 +154,13 @@ void vm_snapshots::connected() {
 }
 
 void vm_snapshots::settle() {
-  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy())
+  if (!deadline()) memory_.give_up();  // where the snapshot has failed before it came to that
+  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy() ||
+      memory_.is_under_way() || vm_.state.memory.is == memory_state::step::flowing ||
+      vm_.state.memory.is == memory_state::step::whole)  // QEMU may have let go of the disks
     return;
   clear_ = false;
-  if (vm_.wanted->spec().disk_bytes() == 0 || is_under_way()) return;
+  if (vm_.wanted->spec().disk_bytes() == 0 || deadline()) return;
   snapshot_ = make(true);
   snapshot_->clear();
 }

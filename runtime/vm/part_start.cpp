@@ -27,7 +27,9 @@ void vm_start::begin() {
     look_ms_ = vm_.now_ms + look_again_ms;
     return vm_.life.prepares(holds, vm_.now_ms);
   }
-  if (auto disks = vm_.environment.store().to_make(vm_.files); !disks.empty()) {
+  auto disks = vm_.environment.store().to_make(vm_.files);
+  for (auto& file : warm_.to_fetch()) disks.push_back(std::move(file));
+  if (!disks.empty()) {
     waits_for_ = step::made;
     return vm_.environment.make_disks(vm_.id, std::move(disks));
   }
@@ -48,7 +50,9 @@ void vm_start::disks_are(const disks_made& news) {
   if (waits_for_ != step::made) return;  // told to end meanwhile
   if (!news.ended) return vm_.life.prepares(news.how_far, vm_.now_ms);
   waits_for_ = step::nothing;
-  news.failure.code == errc::ok ? begin() : fail(news.failure, false);
+  if (news.failure.code != errc::ok) return fail(news.failure, false);
+  warm_.fetched(news.memory_failure);
+  begin();
 }
 
 void vm_start::claimed(const std::vector<std::string>& disks, claimed_disks locks) {
@@ -82,8 +86,7 @@ bool vm_start::make_plan_of_it() {
   auto with = vm_.context();
   auto facts = vm_.facts;  // of an image that is refused nothing is known
   with.facts = &facts;
-  auto plan =
-      suspension_.resumes() ? suspension_.plan_to_resume(with) : make_plan(*vm_.wanted, with);
+  auto plan = suspension_.resumes() ? suspension_.plan_to_resume(with) : warm_.plan(with);
   if (!plan && suspension_.resumes()) {
     keeps_memory();
     return false;

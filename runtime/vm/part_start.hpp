@@ -14,18 +14,20 @@
 #include "runtime/vm/part_guard.hpp"
 #include "runtime/vm/part_snapshots.hpp"
 #include "runtime/vm/part_suspension.hpp"
+#include "runtime/vm/part_warm.hpp"
 
 namespace blixard::vm {
 
 class vm_start final : public vm_part {
  public:
   vm_start(vm_common& vm, guard_line& guard, const vm_snapshots& snapshots,
-           vm_suspension& suspension, live_devices& devices)
+           vm_suspension& suspension, live_devices& devices, vm_warm& warm)
       : vm_part(vm),
         guard_(guard),
         snapshots_(snapshots),
         suspension_(suspension),
-        devices_(devices) {}
+        devices_(devices),
+        warm_(warm) {}
 
   void begin();
   [[nodiscard]] bool is_under_way() const noexcept { return waits_for_ != step::nothing; }
@@ -52,6 +54,7 @@ class vm_start final : public vm_part {
   const vm_snapshots& snapshots_;
   vm_suspension& suspension_;
   live_devices& devices_;
+  vm_warm& warm_;
   step waits_for_ = step::nothing;
   std::uint64_t look_ms_ = 0;             // whether others are done with the VM
   std::vector<std::string> claimed_for_;  // disks of the last claim

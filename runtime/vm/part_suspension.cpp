@@ -99,9 +99,9 @@ void vm_suspension::starts() {
 
 // ------------------------------------------------------------------ a run
 
-/// Not one that is ending anyway, or is still on its way from another node.
+/// Not one that is ending anyway, is still on its way from another node, or is not itself yet.
 bool vm_suspension::suspends_with_host() const {
-  if (!vm_.life.has_desire()) return false;
+  if (!vm_.life.has_desire() || vm_.plan.warm.is_held) return false;
   const auto& wish = vm_.life.wish();
   return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
          (wish.state == want::running || wish.state == want::paused) &&

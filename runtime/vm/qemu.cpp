@@ -14,6 +14,7 @@
 #include "runtime/guard/qemu_names.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/guard/tap.hpp"
+#include "runtime/vm/memory_split.hpp"
 #include "runtime/vm/ovmf.hpp"
 #include "runtime/vm/screen_devices.hpp"
 #include "runtime/vm/tpm.hpp"
@@ -250,6 +251,15 @@ void add_plugged(arguments& argv, const qemu_request& r) {
   }
 }
 
+/// By the descriptor: QEMU would make a file that has lost its name anew, and empty.
+void add_mapped_ram(arguments& argv, std::uint64_t mebibytes, bool microvm) {
+  const std::string id = microvm ? microvm_ram : q35_ram;
+  argv.insert(argv.end(), {"-object",
+                           "memory-backend-file,id=" + id + ",size=" + std::to_string(mebibytes) +
+                               "M,share=off,mem-path=/proc/self/fd/" + std::to_string(ram_fd),
+                           "-machine", "memory-backend=" + id});
+}
+
 void add_kernel(arguments& argv, const qemu_request& r) {
   argv.insert(argv.end(), {"-kernel", r.kernel});
   if (!r.initrd.empty()) argv.insert(argv.end(), {"-initrd", r.initrd});
@@ -361,6 +371,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_tpm(argv, r);
   add_windows(argv, r);
   add_plugged(argv, r);
+  if (r.maps_ram) add_mapped_ram(argv, mebibytes, microvm);
   if (r.incoming) argv.insert(argv.end(), {"-incoming", "defer"});
   return argv;
 }

@@ -71,7 +71,8 @@ class disk_snapshot {
     std::function<void(bool still)> stand_still;  // or go on; empty: it does not run
     std::function<std::uint64_t()> now_ms;
     guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
-    /// Saves what else is of that moment, while the guest stands still. Then nothing is frozen.
+    /// Saves what else is of that moment, while the guest stands still, and holds it for that
+    /// by itself. Then nothing is frozen.
     /// Calls back once, unless the snapshot is gone by then.
     std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
   };
@@ -113,6 +114,7 @@ class disk_snapshot {
   void settle();
   void look_at_guest();
   void take();
+  void copy();
   [[nodiscard]] tl::expected<void, error> copy_small_disks();
   void look();
   void fail(error why);

@@ -185,6 +185,7 @@ void vm_entry::snapshot(snapshot_order order, std::uint64_t now_ms) {
   begin(now_ms);
   const char* busy = "";
   if (vm_.is_up() && disks_.is_under_way()) busy = "is having disks attached or detached";
+  if (order.memory && size_.is_under_way()) busy = "is getting processors or memory";
   if (vm_.is_leaving) busy = "is moving to another node";
   if (start_.is_under_way()) busy = "is starting";
   if (vm_.lives() && vm_.wanted->has_suspension()) busy = "is being suspended or resumed";

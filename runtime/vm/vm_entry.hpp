@@ -118,11 +118,13 @@ class vm_entry {
   agent_line agent_{vm_, qemu_};
   vm_arrival arrival_{vm_, guard_, qemu_};
   move_aftermath aftermath_{vm_, guard_, qemu_, agent_};
-  vm_snapshots snapshots_{vm_, qemu_, agent_};
+  vm_warm warm_{vm_, guard_, qemu_, agent_};
+  memory_snapshot memory_{vm_, guard_, qemu_, agent_};
+  vm_snapshots snapshots_{vm_, qemu_, agent_, memory_};
   vm_figures figures_{vm_, qemu_, agent_};
   vm_suspension suspension_{vm_, guard_, [this] { return is_being_changed(); }};
   live_devices devices_{vm_, qemu_};
-  vm_start start_{vm_, guard_, snapshots_, suspension_, devices_};
+  vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
   vm_departure departure_{vm_, guard_, qemu_, [this] {

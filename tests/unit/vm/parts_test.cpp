@@ -87,7 +87,8 @@ class parts : public ::testing::Test {
   guard_line guard_{vm_};
   qemu_line qemu_{vm_, guard_};
   agent_line agent_{vm_, qemu_};
-  vm_snapshots snapshots_{vm_, qemu_, agent_};
+  memory_snapshot memory_{vm_, guard_, qemu_, agent_};
+  vm_snapshots snapshots_{vm_, qemu_, agent_, memory_};
   vm_suspension suspension_{vm_, guard_, [] { return false; }};
   unique_fd heard_;
 };
@@ -322,7 +323,8 @@ TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
 
 TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
   live_devices devices{vm_, qemu_};
-  vm_start start{vm_, guard_, snapshots_, suspension_, devices};
+  vm_warm warm{vm_, guard_, qemu_, agent_};
+  vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
   vm_.files.bases = {{.disk = "a"}};
   start.begin();
   ASSERT_EQ(around_.to_make.size(), 1U);

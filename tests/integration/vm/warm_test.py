@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""The host's side of warm starts: memory and disks are of one moment, copies share a file that none of them can change,
+they are ordinary VMs afterwards, and a memory that does not fit is not used.
+"""
+import hashlib
+import json
+import pathlib
+import re
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import lan  # noqa: E402
+import writing_guest  # noqa: E402
+from harness import Case, eventually, main  # noqa: E402
+
+BOOT_SECONDS = 400
+RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
+# Counts in its memory and on both disks, and says so if these ever have another number than it remembers.
+COUNTER = r"""
+cat >/tmp/counter <<'END'
+n=1000000
+while :; do
+  for disk in /dev/vda /dev/vdb; do
+    [ $n = 1000000 ] || [ "$(dd if=$disk bs=512 count=1 iflag=direct 2>/dev/null | head -c 7)" = $n ] || : >/tmp/torn
+    echo $((n + 1)) | dd of=$disk conv=fsync 2>/dev/null
+  done
+  n=$((n + 1)); echo >>/tmp/count; usleep 100000
+done
+END
+: >/tmp/count
+setsid sh /tmp/counter >/dev/null 2>&1 &
+"""
+# The same QEMU, which says that it is another one.
+OTHER_QEMU = """#!/bin/sh
+case "$*" in *-version*) echo "QEMU emulator version 99.0.0"; exit ;; esac
+exec qemu-system-x86_64 "$@"
+"""
+
+
+def setUpModule():
+    lan.need("qemu-system-x86_64", "nft", "busybox")
+    Warm.boots = writing_guest.with_agent()
+    lan.enter()
+
+
+class Warm(Case):
+    boots = ()
+
+    def says(self, vm, script):
+        seconds = str(BOOT_SECONDS)
+        return self.node.ok("vm", "exec", vm, "--timeout", seconds, "--", "sh", "-ec", script,
+                            timeout=BOOT_SECONDS)["stdout"].strip()
+
+    def runs(self, vm):
+        return self.node.ok("wait", "vm", vm, "--for=running", "--timeout", str(BOOT_SECONDS))
+
+    def has_agent(self, vm):
+        eventually(f"{vm} has an agent", lambda: self.node.ctl("vm", "exec", vm, "true")[0] == 0, BOOT_SECONDS)
+
+    def counts_on(self, vm):
+        so_far = int(self.says(vm, "wc -c </tmp/count"))
+        eventually(f"{vm} counts on", lambda: int(self.says(vm, "wc -c </tmp/count")) > so_far + 1, BOOT_SECONDS)
+        self.assertEqual(self.says(vm, "ls /tmp/torn || true"), "")
+
+    def folder_of(self, vm):
+        return self.node.data / "vms" / str(vm["id"])
+
+    def test_copies_of_one_memory(self):
+        self.node = self.cluster(1, "--backend", "qemu", "--network", "routed")[0]
+        self.node.ok("vm", "create", "base", "--memory", "128M", "--disk", "1M", "--return-memory", *self.boots)
+        self.node.ok("disk", "create", "data", "--size", "1M")
+        self.runs("base")
+        self.node.ok("disk", "attach", "data", "base", timeout=BOOT_SECONDS)
+        self.has_agent("base")
+        self.says("base", "until [ -e /dev/vdb ]; do usleep 10000; done\n" + COUNTER + RANDOM)
+        self.node.ok("snapshot", "create", "base@warm", "--memory", timeout=BOOT_SECONDS)
+        self.counts_on("base")
+        self.node.ok("vm", "delete", "base", "--force", "--now", "--yes")
+
+        for name in ("one", "two"):
+            self.node.ok("vm", "create", name, "--image", "base@warm")
+        self.copies = [self.runs(name) for name in ("one", "two")]
+        self.assertEqual([vm["warm"]["state"] for vm in self.copies], ["warm"] * 2, self.copies)
+        self.ram = pathlib.Path(json.loads((self.folder_of(self.copies[0]) / "spec.json").read_text())["warm"]["ram"])
+        self.each_is_a_machine_of_its_own()
+        self.they_share_a_file_that_stays_as_it_is()
+        self.a_copy_is_an_ordinary_vm()
+        self.another_qemu_boots_instead()
+
+    def each_is_a_machine_of_its_own(self):
+        self.assertNotEqual(self.says("one", RANDOM), self.says("two", RANDOM))
+        for vm in self.copies:
+            address = vm["nics"][0]["address"]
+            self.assertEqual(re.findall(r"inet ([\d.]+)", self.says(vm["name"], "ip addr show eth0")), [address])
+            eventually(f"{address} answers", lambda at=address: subprocess.run(
+                ["busybox", "ping", "-c1", "-W2", at], capture_output=True).returncode == 0, BOOT_SECONDS)
+            self.counts_on(vm["name"])
+
+    def they_share_a_file_that_stays_as_it_is(self):
+        for vm in self.copies:
+            mapping = pathlib.Path(f"/proc/{vm['pid']}/smaps").read_text().partition(str(self.ram))[2]
+            shared_kib = sum(map(int, re.findall(r"Shared_(?:Clean|Dirty): +(\d+)", mapping)[:2]))
+            self.assertGreater(shared_kib, 1024)
+        self.says("one", "head -c 16000000 /dev/zero >/tmp/large; rm /tmp/large")
+        errors = self.folder_of(self.copies[0]) / "stderr.log"
+        eventually("its QEMU tries to give pages back", lambda: "fallocate" in errors.read_text(), BOOT_SECONDS)
+        self.assertEqual(hashlib.sha256(self.ram.read_bytes()).hexdigest(), self.ram.name)
+
+    def a_copy_is_an_ordinary_vm(self):
+        self.node.ok("snapshot", "create", "one@again", "--memory", timeout=BOOT_SECONDS)
+        self.node.ok("vm", "suspend", "one", timeout=BOOT_SECONDS)
+        self.node.ok("vm", "resume", "one", timeout=BOOT_SECONDS)
+        self.counts_on("one")
+        self.node.ok("vm", "delete", "one", "--force", "--now", "--yes")
+
+    def another_qemu_boots_instead(self):
+        self.node.ok("vm", "create", "late", "--image", "base@warm", "--stopped")
+        qemu = self.folder / "qemu"
+        qemu.write_text(OTHER_QEMU)
+        qemu.chmod(0o755)
+        self.assertEqual(self.node.terminate()[0], 0)
+        self.node.env = {"BLIXARD_QEMU": str(qemu)}
+        self.node.start()
+        eventually("the node is ready", self.node.is_ready)
+        self.has_agent("two")
+        self.assertEqual(self.runs("two")["pid"], self.copies[1]["pid"])
+        self.counts_on("two")
+        self.node.ok("vm", "delete", "two", "--force", "--now", "--yes")
+        self.node.ok("vm", "start", "late")
+        start = self.runs("late")["warm"]
+        self.assertEqual(start["state"], "cold")
+        self.assertIn("99.0.0", start["reason"])
+
+
+if __name__ == "__main__":
+    main()
