@@ -29,7 +29,7 @@ constexpr auto kinds_of_results = std::to_array<kind_of_result>({
      "backup restore"},
     {"VmList", "vms", "vm list"},
     {"Explanation", "decision", "vm explain"},
-    {"Output", "guest_output", "vm exec"},
+    {"Output", "guest_output", "vm exec|wait job"},
     {"Copied", "guest_piece", "vm copy"},
     {"Lines", "lines", "vm logs|metrics"},
     {"Disk", "disks", "disk show|disk create|disk set|disk detach|disk verify"},
@@ -207,6 +207,12 @@ void result_schemas::add_what_no_sample_shows() {
   const json text{{"type", "string"}};
   const json number{{"type", "integer"}, {"format", "int64"}};
   named_["Vm"]["properties"]["cpu"]["nullable"] = true;  // of a process
+  json exit_code = number;
+  exit_code["nullable"] = true;
+  named_["Vm"]["properties"]["job"]["properties"]["exit_code"] = exit_code;
+  auto& event = named_["EventList"]["properties"]["events"]["items"]["properties"];
+  event["exit_code"] = exit_code;
+  event["output"] = array_of(text);
   // Only of what is not UTF-8.
   for (const auto* key : {"stdout_base64", "stderr_base64"})
     named_["Output"]["properties"][key] = text;

@@ -151,7 +151,7 @@ route route_of(const command_spec& c) {
                          : c.name() == "event follow" ? route::kind::events
                                                       : route::kind::call);
   const bool streams = r.is != route::kind::call;
-  r.reads = streams || c.act == action::wait_vm || is_among(verbs_that_read, c.verb);
+  r.reads = streams || c.group == "wait" || is_among(verbs_that_read, c.verb);
   r.is_one_entry = !r.reads && std::ranges::none_of(c.args, is_local_file) && is_one_entry(c);
   if (r.is == route::kind::events) r.spec = &row_of("event list");  // again and again
   for (const auto& a : r.spec->args) {

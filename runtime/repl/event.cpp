@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "messages/limits.hpp"
+#include "messages/vm_job.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
@@ -227,6 +228,12 @@ std::string from_text(const pb::Who& who) {
   return who.from() + (who.token().empty() ? "" : ", token " + who.token());
 }
 
+/// The last output of a job; of other events nothing.
+std::vector<std::string> output_in(const pb::Event& e) {
+  if (e.why().code() != pb::Why::JOB_ENDED) return {};
+  return {e.why().names().begin(), e.why().names().end()};
+}
+
 /// Lines that come one by one cannot wait for the widest one.
 std::string line_of(const pb::Event& e, bool is_wide) {
   const auto padded = [](const std::string& text, std::size_t width) {
@@ -235,7 +242,10 @@ std::string line_of(const pb::Event& e, bool is_wide) {
   auto out = padded(std::to_string(e.index()), 6) + padded(format_utc(e.time_ms()), 20) +
              padded(printable(who_text(e.who())), 8);
   if (is_wide) out += padded(printable(from_text(e.who())), 21) + padded(printable(e.kind()), 16);
-  return out + printable(e.text()) + "\n";
+  const std::string indent(display_width(out), ' ');
+  out += printable(e.text()) + "\n";
+  for (const auto& line : output_in(e)) out += indent + "| " + printable(line) + "\n";
+  return out;
 }
 
 std::string text_of(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
@@ -255,7 +265,12 @@ std::string text_of(const command_result& r, const invocation& inv, std::size_t 
                     printable(who_text(e.who()))};
     if (is_wide) row.insert(row.end(), {printable(from_text(e.who())), printable(e.kind())});
     row.push_back(printable(e.text()));
-    table.add(std::move(row));
+    table.add(row);
+    std::ranges::fill(row, std::string{});
+    for (const auto& line : output_in(e)) {
+      row.back() = "| " + printable(line);
+      table.add(row);
+    }
   }
   return out + table.str() + more_text(events.truncated(), std::to_string(events.next()));
 }
@@ -263,6 +278,7 @@ std::string text_of(const command_result& r, const invocation& inv, std::size_t 
 json json_of(const pb::Event& e) {
   const bool is_known = e.error() < static_cast<std::uint32_t>(errc_count);
   const auto code = is_known ? static_cast<errc>(e.error()) : errc::internal;
+  const auto exit_code = job_exit_code(e.why());
   return {{"index", e.index()},
           {"time_ms", e.time_ms()},
           {"who", who_text(e.who())},
@@ -273,7 +289,9 @@ json json_of(const pb::Event& e) {
           {"error", code == errc::ok ? json(nullptr) : json(to_string(code))},
           {"text", e.text()},
           {"from", e.who().from()},
-          {"token", e.who().token()}};
+          {"token", e.who().token()},
+          {"exit_code", exit_code ? json(*exit_code) : json(nullptr)},
+          {"output", output_in(e)}};
 }
 
 json list_of_events(const command_result& r, const invocation* /*inv*/) {

@@ -25,12 +25,17 @@ constexpr std::uint32_t usual_command_ms = 3'600'000;
 constexpr std::uint32_t waits_at_node_ms = 2'000;
 constexpr std::uint32_t exec_answer_ms = 10'000;
 constexpr std::uint32_t exec_again_ms = 500;
+/// For a guest that is on its way up, and its agent. Its node stops saying so sooner, as a rule.
+constexpr std::uint32_t guest_comes_ms = 600'000;
+constexpr std::uint32_t guest_pause_max_ms = 250;
 
 constexpr std::array exec_args{arg_spec{.name = "NAME", .kind = completes::vm},
                                arg_spec{.name = "COMMAND", .rest = true}};
 constexpr std::array exec_flags{
     flag_spec{.name = "--input", .value = "TEXT", .help = "its standard input", .bytes = true},
-    flag_spec{.name = "--timeout", .value = "S", .help = "kill it after S seconds [3600]"}, tenant};
+    flag_spec{.name = "--timeout", .value = "S", .help = "kill it after S seconds [3600]"},
+    flag_spec{.name = "--last", .help = "a VM with --on-exit delete ends with this command"},
+    tenant};
 constexpr std::array copy_args{arg_spec{.name = "FROM", .kind = completes::file},
                                arg_spec{.name = "TO", .kind = completes::file}};
 constexpr std::array copy_flags{tenant, time_limit};
@@ -107,6 +112,7 @@ tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
   }
   order.set_input(i.value("--input").value_or(""));
   order.set_timeout_ms(usual_command_ms);
+  order.set_last(i.has("--last"));
   if (!i.has(has_time_limit)) return order;
   const auto ms = parse_duration_ms(i.value("--timeout").value_or(""));
   if (!ms) return at_flag("--timeout", ms.error());
@@ -151,7 +157,7 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
     patience_ = deadline{now, patience_ms};
     return ask();
   }
-  if (!patience_) return std::nullopt;
+  if (!patience_) return wait_for_guest(got.failure, now);
   // What a node says with an index is what came of the command.
   const auto code = got.failure.code;
   const bool is_lost = !got.index && (is_passing(got) || code == errc::no_leader ||
@@ -165,6 +171,16 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
         "the command was started, and its end is not known: " + got.failure.message;
   }
   return std::nullopt;
+}
+
+std::optional<task::step> guest_run::wait_for_guest(const error& refusal, task_clock now) {
+  if (refusal.code != errc::invalid_state || refusal.retry_after_ms == 0) return std::nullopt;
+  if (!comes_) comes_ = deadline{now, std::min(order_.timeout_ms(), guest_comes_ms)};
+  if (comes_->passed(now)) return std::nullopt;
+  pause_ms_ = std::clamp(pause_ms_ + pause_ms_ / 4, guest_limits::ask_again_ms, guest_pause_max_ms);
+  return task::step{.what = task::step::kind::wait,
+                    .wait_ms = pause_ms_,
+                    .progress = "waiting: " + printable(refusal.message)};
 }
 
 request guest_run::cancel() const {

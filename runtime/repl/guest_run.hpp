@@ -31,7 +31,12 @@ class guest_run {
   [[nodiscard]] request cancel() const;
 
  private:
+  /// Before it has been started. Nothing: no guest is on its way, or it has had its time.
+  [[nodiscard]] std::optional<task::step> wait_for_guest(const error& refusal, task_clock now);
+
   pb::GuestExec order_;
+  std::optional<deadline> comes_;
+  std::uint32_t pause_ms_ = 0;
   std::optional<deadline> patience_;  // nothing: its node has not answered yet
 };
 

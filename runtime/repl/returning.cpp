@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "messages/firmware.hpp"
+#include "messages/vm_job.hpp"
 #include "runtime/base/hex.hpp"
 #include "runtime/base/ipv4.hpp"
 #include "runtime/base/names.hpp"
@@ -157,6 +158,8 @@ std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb
     add_renamed(note, image, *is);
   }
   add_unpinned(note, m.spec);
+  if (is_job(m.spec))
+    note += (note.empty() ? "" : "; ") + std::string{"it had --ttl or --on-exit: now it stays"};
   return note;
 }
 

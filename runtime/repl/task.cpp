@@ -12,6 +12,7 @@
 #include "runtime/repl/procedure.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/suspension.hpp"
+#include "runtime/repl/vm_job.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -218,6 +219,10 @@ task::step task::on_wait_reply(command_result r, task_clock now) {
   if (!phase.empty() && phase == wanted && !is_not_well) {
     r.failure = {errc::ok, {}, {}, 0};
     return finish(std::move(r));
+  }
+  if (r.failure.code == errc::not_found) {
+    procedure_ = make_job_search({.inv = inner_}, std::move(r));
+    return procedure_->start(now);
   }
   if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
   if (has_ended(r) && wanted != "deleted")

@@ -4,10 +4,12 @@
 #include "runtime/repl/build_parts.hpp"
 #include "runtime/repl/flags.hpp"
 #include "runtime/repl/hotpaths.hpp"
+#include "runtime/repl/node_job.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/shapes.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm.hpp"
+#include "runtime/repl/vm_job.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -34,6 +36,7 @@ constexpr std::array wait_flags{
               .kind = completes::choice,
               .choices = phases},
     flag_spec{.name = "--timeout", .value = "S", .help = "give up after S seconds [60]"}, tenant};
+constexpr std::array wait_job_flags{time_limit, tenant};
 
 result metrics(const invocation& i, const request_context& c) {
   if (!is_utf8(i.arg(0))) return refuse("no metric's name contains " + quoted(i.arg(0)));
@@ -129,6 +132,9 @@ const noun& tool_noun() {
                         "source setup.blx", action::source, nullptr},
            command_spec{"wait", "vm", vm_arg, wait_flags, "wait until a VM is in a phase",
                         "wait vm web --for=running", action::wait_vm, vm_show},
+           command_spec{"wait", "job", vm_arg, wait_job_flags,
+                        "wait until a job has ended; gives its last output and exit code",
+                        "wait job test-1", action::request, vm_show, make_job_wait},
            command_spec{"", "metrics", filter_arg, no_flags, "print the metrics of this node",
                         "metrics raft", action::request, metrics},
            command_spec{"", "hotpaths", no_args, no_flags,

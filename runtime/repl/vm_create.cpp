@@ -43,6 +43,8 @@ pb::VmSpec template_of(pb::Vm vm) {
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_new_tpm();
+  out.clear_ttl_seconds();  // no VM goes by itself unasked
+  out.clear_on_exit();
   out.clear_devices();
   out.clear_publish();
   for (auto& nic : *out.mutable_nics()) {
@@ -92,6 +94,7 @@ constexpr std::uint32_t newer_flags_level = 2;
 bool has_newer_flags(const invocation& i) {
   if (i.has("--tpm") || i.has("--new-tpm") || i.has("--os") || i.has("--hardware")) return true;
   if (has_device_flags(i)) return true;
+  if (i.has("--ttl") || i.has("--on-exit")) return true;
   if (i.has("--mac") || i.has("--uuid")) return true;
   return std::ranges::any_of(i.flags, [](const auto& flag) {
     return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||

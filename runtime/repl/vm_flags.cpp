@@ -15,6 +15,7 @@
 #include "runtime/repl/vm.hpp"
 #include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_health.hpp"
+#include "runtime/repl/vm_job.hpp"
 #include "runtime/repl/vm_network.hpp"
 #include "runtime/repl/vm_windows.hpp"
 
@@ -132,6 +133,8 @@ constexpr std::array all_flags{
     flag_spec{.name = "--backoff",
               .value = "S",
               .help = "seconds before the first restart; doubles each time [5]"},
+    ttl_flag,
+    on_exit_flag,
     health_flag,
     health_interval,
     health_timeout,
@@ -266,6 +269,8 @@ constexpr std::array changing_flags{
     as_created("--restart"),
     as_created("--restarts"),
     as_created("--backoff"),
+    other_ttl_flag,
+    on_exit_flag,
     health_flag,
     health_interval,
     health_timeout,
@@ -624,6 +629,7 @@ checked build::fill_spec(const invocation& i, pb::VmSpec& spec, spec_of what) {
       .and_then([&] { return fill_program(i, spec); })
       .and_then([&] { return fill_placement(i, spec, what); })
       .and_then([&] { return fill_policy(i, spec); })
+      .and_then([&] { return fill_job(i, spec, what); })
       .and_then([&] { return fill_tpm_and_os(i, spec, what); })
       .and_then([&] { return fill_ports(i, spec, what); });
 }

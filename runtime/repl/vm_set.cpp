@@ -51,6 +51,8 @@ constexpr std::array spec_fields{given{"--no-ports", pb::VmSpec::kPortsFieldNumb
                                  given{"--network", pb::VmSpec::kNicsFieldNumber},
                                  given{"--after", pb::VmSpec::kAfterFieldNumber},
                                  given{"--on-host-stop", pb::VmSpec::kOnHostStopFieldNumber},
+                                 given{"--ttl", pb::VmSpec::kTtlSecondsFieldNumber},
+                                 given{"--on-exit", pb::VmSpec::kOnExitFieldNumber},
                                  given{"--no-after", pb::VmSpec::kAfterFieldNumber},
                                  given{"--preempt", pb::VmSpec::kNotPreemptibleFieldNumber}};
 constexpr std::array placement_fields{

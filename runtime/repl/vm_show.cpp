@@ -27,6 +27,7 @@
 #include "runtime/repl/vm_cpu.hpp"
 #include "runtime/repl/vm_devices.hpp"
 #include "runtime/repl/vm_health.hpp"
+#include "runtime/repl/vm_job.hpp"
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
 #include "runtime/repl/vm_windows.hpp"
@@ -64,11 +65,13 @@ class vm_rows {
            dash_if(vm->node() == 0, names.of(vm->node())),
            dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
            std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
-           std::to_string(failures), printable(reason_in_a_list(*vm))});
+           std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
+           printable(reason_in_a_list(*vm))});
       some_restarted_ = some_restarted_ || failures != 0;
       some_address_ = some_address_ || !vm->nics().empty();
       some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
       some_check_ = some_check_ || has_health_check(vm->spec());
+      some_job_ = some_job_ || vm->has_lifetime();
     }
   }
 
@@ -79,8 +82,9 @@ class vm_rows {
     if (!some_check_) std::erase(kept, health);
     if (!some_address_) std::erase(kept, address);
     if (some_restarted_) kept.push_back(restarts);
+    if (some_job_) kept.push_back(goes);
     const auto wanted = columns - (some_reason_ ? reason_wanted + 2 : 0);
-    for (const auto least : {backend, vcpus, memory, restarts, address, node})
+    for (const auto least : {backend, vcpus, memory, restarts, address, node, goes})
       if (width(kept) > wanted) std::erase(kept, least);
     const auto room = columns - std::min(columns, width(kept) + 2);
     if (some_reason_ && room >= reason_least) kept.push_back(reason);
@@ -108,11 +112,12 @@ class vm_rows {
     vcpus,
     memory,
     restarts,
+    goes,
     reason
   };
-  static constexpr std::array<std::string_view, 10> titles{
-      "NAME",    "PHASE",  "HEALTH",  ">NODE",     "ADDRESS",
-      "BACKEND", ">VCPUS", ">MEMORY", ">RESTARTS", "REASON"};
+  static constexpr std::array<std::string_view, 11> titles{
+      "NAME",   "PHASE",   "HEALTH",    ">NODE", "ADDRESS", "BACKEND",
+      ">VCPUS", ">MEMORY", ">RESTARTS", "GOES",  "REASON"};
 
   /// Of a row with these columns.
   [[nodiscard]] std::size_t width(const std::vector<std::size_t>& columns) const {
@@ -125,8 +130,9 @@ class vm_rows {
     return out;
   }
 
-  std::vector<std::array<std::string, 10>> rows_;
+  std::vector<std::array<std::string, 11>> rows_;
   bool some_check_ = false;
+  bool some_job_ = false;
   bool some_address_ = false;
   bool some_restarted_ = false;
   bool some_reason_ = false;
@@ -367,6 +373,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("health", health_text(vm));
   f.add("why", why_text(vm));
   f.add("desired", shown_desired(vm));
+  f.add("is deleted", job_text(vm));
   f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
   f.add("moves", move_text(vm, names));
   f.add("last live move", last_move_text(vm, names));
@@ -422,6 +429,7 @@ std::string vm_line(const pb::Vm& vm, const node_names& names) {
     out += " (" + printable(why) + ")";
   if (const auto waits = next_start_text(vm); !waits.empty()) out += "; at its next start " + waits;
   if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
+  if (const auto when = job_text(vm); !when.empty()) out += "; is deleted " + when;
   out += to_come(vm, names) + way_back_text(vm) + "\n" + rejected_text(vm.rejected(), names);
   if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
   return out;
@@ -468,6 +476,7 @@ json vm_json(const pb::Vm& vm) {
       {"command", json(std::vector(argv.begin(), argv.end()))},
       {"env", labels_json(spec.process().env())},
       {"restart", restart_json(spec.restart())},
+      {"job", job_json(vm)},
       {"health", health_json(vm)},
       {"stop_timeout_seconds", stop_timeout_of(spec)},
       {"screen", has_screen(spec)},

@@ -5,7 +5,7 @@ if(BLIXARD_TOGETHER)
   blixard_together(sim_sources
     "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
-    "driver_suspends.cpp driver_tasks.cpp failover.cpp task_model.cpp"
+    "driver_jobs.cpp driver_suspends.cpp driver_tasks.cpp failover.cpp task_model.cpp"
     "driver_policies.cpp policy_model.cpp"
     "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
     "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
@@ -63,6 +63,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
   set(policy_bugs two_runs_of_a_vm old_attempt_counts run_outlives_its_node date_due_twice
     lost_run_is_done cover_outlives_label backup_of_old_copy)
   set(memory_bugs memory_used_twice discard_keeps_memory)
+  set(job_bugs expires_by_calendar old_limit_counts)
   # Each must be found in 6,000 seeds (README.md has how many it took): the rarest takes some 2,000,
   # and each change of what nodes tell each other deals the faults anew. NAME:OPS: other than 200.
   foreach(bug
@@ -82,7 +83,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
       placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files
-      ${founding_bugs} ${rights_bugs} ${policy_bugs} ${memory_bugs})
+      ${founding_bugs} ${rights_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
     set(ops 200)
@@ -104,6 +105,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault policies=0.25 --fault tasks=0 --fault rights=0)  # nor policies
     elseif(name IN_LIST memory_bugs)
       set(more --fault suspends=0.4)  # nor suspended VMs
+    elseif(name IN_LIST job_bugs)
+      set(more --fault jobs=0.1)  # nor jobs
     elseif(name STREQUAL vote_by_one_side)
       set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
     elseif(name STREQUAL absent_know_all)

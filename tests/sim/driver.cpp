@@ -75,6 +75,7 @@ void driver::tick() {
   look_after_vms();
   work_on_policies();
   work_on_suspends();
+  work_on_jobs();
   work_on_tasks();
   flush();
 }

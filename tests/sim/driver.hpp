@@ -208,6 +208,12 @@ class driver final : private consensus::surroundings,
   void judge_memory(const pb::Vm& vm);
   [[nodiscard]] bool wakes(std::uint64_t id);
 
+  // driver_jobs.cpp
+  void work_on_jobs();
+  void own_job(const pb::Vm* vm);
+  void look_after_job(const pb::Vm& vm);
+  void judge_job(const entry& e);
+
   // driver_tasks.cpp
   struct task_work;
   void work_on_tasks();
@@ -226,6 +232,8 @@ class driver final : private consensus::surroundings,
   routing::peer_keys keys_{600 * ms};          // two election timeouts
   std::shared_ptr<task_work> tasks_;           // null: in this seed there are none
   std::shared_ptr<run_work> run_;              // null: it has had none
+  std::shared_ptr<const pb::Vm> job_;          // as it was at job_index_
+  log_index job_index_;
   bool gone_ = false;
   std::uint64_t ticks_ = 0;
 

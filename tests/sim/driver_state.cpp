@@ -98,6 +98,7 @@ void driver::entry_applied(const entry& e) {
   world_.applied(where_, e, *state_->result().answer, machine());
   checks_.applied(where_.id, e.index, machine().digest());
   hear_of_tasks(e);
+  judge_job(e);
 }
 
 void driver::answer(const consensus::origin& to, const entry&, pb::Answer& result) {

@@ -168,6 +168,7 @@ void world::strike(fault f) {
     case fault::policies:
     case fault::tasks:
     case fault::suspends:
+    case fault::jobs:
       return;  // where messages, disks, clocks, elections and changes are
   }
 }

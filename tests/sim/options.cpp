@@ -63,7 +63,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"rights", 0},
                                                {"tasks", 0},
                                                {"policies", 0},
-                                               {"suspends", 0}}};
+                                               {"suspends", 0},
+                                               {"jobs", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -272,6 +273,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
   if (o.seed % 16 == 3) {
     const auto at = static_cast<std::size_t>(fault::suspends);
     out[at] = o.fixed[at].value_or(o.seed / 16 % 2 == 0 ? 400'000 : 20'000);
+  }
+  if (o.seed % 16 == 2) {
+    const auto at = static_cast<std::size_t>(fault::jobs);
+    out[at] = o.fixed[at].value_or(30'000);
   }
   if (o.seed % 16 == 6) {
     const auto at = static_cast<std::size_t>(fault::rights);

@@ -74,8 +74,9 @@ enum class fault : std::uint8_t {
   tasks,        // a node begins a job; somebody cancels a task, or drains a node (chance per 50 ms)
   policies,     // VMs are backed up each night, and a run fails (chance per run)
   suspends,     // the owner of a VM suspends, resumes, stops or starts it (chance per 10 ticks)
+  jobs,         // the owner of a job changes when it goes (chance per 10 ticks of each node)
 };
-inline constexpr std::size_t fault_count = 52;
+inline constexpr std::size_t fault_count = 53;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to

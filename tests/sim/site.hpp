@@ -220,6 +220,7 @@ struct settings {
   ppm policies = 0;                                   // driver_policies.cpp
   std::shared_ptr<class policy_model> policy_checks;  // null: this seed has no policies
   ppm suspends = 0;                                   // driver_suspends.cpp
+  ppm jobs = 0;                                       // driver_jobs.cpp
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

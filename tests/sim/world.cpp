@@ -71,6 +71,7 @@ void world::settle_parameters() {
   if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.rights)
     settings_.policy_checks = std::make_shared<policy_model>();
   settings_.suspends = dial(fault::suspends);
+  settings_.jobs = dial(fault::jobs);
   settings_.adaptive_window = options_.seed % 2 == 0;
   c.learner_ticks = options_.seed % 4 < 2 ? c.heartbeat_ticks : 0;
   settings_.voters = options_.seed % 4 == 1 ? 3 : 5;

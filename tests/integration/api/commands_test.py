@@ -46,6 +46,8 @@ class OneNode(SharedCluster):
         self.assertEqual(ok("vm/pause", name="full", wait="paused")["phase"], "paused")
         ok("vm/resume", name="full")
         ok("wait/vm", name="full")
+        ok("vm/create", name="job", memory="32M", command="true", ttl="1h", on_exit="delete")
+        self.assertEqual(ok("wait/job", name="job")["exit_code"], 0)
         ok("network/create", name="net", subnet="10.88.0.0/24", dns=["9.9.9.9"])
         ok("network/set", name="net", nat="off")
         ok("rule/create", name="in", to="c=d", port="443")

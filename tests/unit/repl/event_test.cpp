@@ -109,10 +109,12 @@ TEST(event_follow, prints_one_object_a_line_and_one_for_a_gap) {
   EXPECT_EQ(
       r.json(),
       R"({"index":8,"time_ms":0,"who":"","kind":"events.gap","tenant":"","name":"","node":0,)"
-      R"("error":null,"text":"events before index 9 are not kept any more","from":"","token":""})"
+      R"("error":null,"text":"events before index 9 are not kept any more","from":"","token":"",)"
+      R"("exit_code":null,"output":[]})"
       "\n"
       R"({"index":12,"time_ms":1000,"who":"alice","kind":"vm.stop","tenant":"shop","name":"web",)"
-      R"("node":2,"error":null,"text":"shop/web: told to stop","from":"","token":""})");
+      R"("node":2,"error":null,"text":"shop/web: told to stop","from":"","token":"",)"
+      R"("exit_code":null,"output":[]})");
 }
 
 }  // namespace

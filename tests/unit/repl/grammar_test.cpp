@@ -296,7 +296,7 @@ TEST(complete, knows_what_can_come_next) {
       {"kv get app/", {}, completes::key},
       {"kv put k ", {}},
       {"wait vm web --for=ru", {"running"}},
-      {"wait ", {"vm"}},
+      {"wait ", {"job", "vm"}},
       {"timing o", {"off", "on"}},
       {"help vm cr", {"create"}},
       {"watch -n 1 vm sh", {"show"}},

@@ -108,6 +108,7 @@ TEST(wait_vm, a_vm_that_does_not_exist_ends_it_unless_that_is_what_is_waited_for
   gone.set_error(static_cast<std::uint32_t>(errc::not_found));
   auto t = make("wait vm web");
   (void)t.start(at(0));
+  ASSERT_EQ(answer(t, gone, at(1)).what, kind::send) << "the events may know it as a job";
   EXPECT_EQ(answer(t, gone, at(1)).result->failure.code, errc::not_found);
   auto u = make("wait vm web --for=deleted");
   (void)u.start(at(0));

@@ -38,6 +38,7 @@ export const edit = vm => openForm('vm set', {
     backoff: vm.restart.backoff_seconds,
     stop_timeout: vm.stop_timeout_seconds,
     on_host_stop: vm.on_host_stop,
+    on_exit: vm.job?.on_exit ?? 'keep',
     screen: vm.screen ? 'on' : 'off',
     os: vm.windows ? 'windows' : 'other',
     hardware: vm.windows?.hardware ?? 'auto',

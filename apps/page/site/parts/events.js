@@ -30,7 +30,8 @@ function line({ events, isCut }, named) {
     named && h('span.about.cut', events.length > 1 ? many(events, isCut) : subject(event)),
     h('span.what', event.error && icon('barred'),
       differ && h('span.quiet', `${subjectOf(event)}, for one: `),
-      prose(whatOf(event))),
+      prose(whatOf(event)),
+      events.length === 1 && event.output?.length > 0 && h('pre.output', event.output.join('\n'))),
     h('span.who.quiet', withHostNames(event.who ?? '')));
 }
 

@@ -20,6 +20,10 @@ const each = texts => texts.filter(Boolean).map(text => h('p', text));
 const limits = ({ iops, bandwidth }) =>
   [iops && `${iops} IOPS`, bandwidth && `${size(bandwidth)}/s`].filter(Boolean).join(', ');
 
+const goes = ({ expires_ms, on_exit }) =>
+  [expires_ms && new Date(expires_ms).toLocaleString(), on_exit === 'delete' && 'when it has ended']
+    .filter(Boolean).join(', or ');
+
 const STEPS = {
   disk: 'its disk is copied',
   memory: 'its memory is sent',
@@ -48,6 +52,7 @@ function settings(vm) {
   const runsAs = vm.runs_as && sizeText(vm.runs_as);
   const { devices } = vm;
   return card('Settings', null, pairs([
+    ['Is deleted', vm.job && each([goes(vm.job), h('small', vm.job.to_trash ? 'into the trash' : 'for good')])],
     ['Size', each([sizeText(vm), runsAs && runsAs !== sizeText(vm) && h('small', `${runsAs} until its next start`)])],
     ['CPU', vm.cpu && each([vm.cpu.model || vm.cpu.wanted, vm.cpu.model === 'host' && h('small', 'cannot move live')])],
     ['Firmware', { bios: 'BIOS', uefi: 'UEFI', secure: 'UEFI with secure boot' }[vm.firmware]],
