@@ -128,7 +128,8 @@ class call final : public exchange {
     const bool is_trial = plan_.wanted.dry_run && is_for_the_log(r);
     ask(is_trial ? trial_of(r) : r, [this, is_trial, which = sent_++](const repl::reply& answer) {
       // What a command does after its entry would look at a state in which nothing has changed.
-      if (is_trial && command().spec->act != repl::action::several)
+      if (is_trial && command().spec->act != repl::action::several &&
+          !repl::creates_several(command()))
         if (auto tried = result_of(answer); tried.ok()) return end(tried);
       take(work_->on_reply(answer, client_.now(), which));
     });

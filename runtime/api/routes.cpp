@@ -68,12 +68,13 @@ std::string member_name(std::string_view word) {
 bool takes_url(const repl::arg_spec& a) { return a.name.ends_with("|URL"); }
 
 member member_of(const repl::arg_spec& a) {
+  const bool is_list = a.several && a.kind != completes::name;  // new names: one text, with braces
   return {.name = takes_url(a) ? "url" : member_name(a.name),
           .to = member::goes::argument,
           .is = takes_url(a) ? member::value::url : member::value::text,
           .choices = a.kind == completes::choice ? a.choices : "",
-          .required = !a.optional && !a.several,
-          .repeated = a.several || a.rest};
+          .required = !a.optional && !is_list,
+          .repeated = is_list || a.rest};
 }
 
 member member_of(const repl::flag_spec& f) {

@@ -186,7 +186,8 @@ service::begun service::begin_command(const http_request& request, const admitte
   const auto session = session_of(a.shown, *key);
   const auto& command = plan.wanted.command;
   const bool is_several =
-      by.spec->act == repl::action::several && repl::names_several(command).value_or(false);
+      repl::creates_several(command) ||
+      (by.spec->act == repl::action::several && repl::names_several(command).value_or(false));
   if (by.is_one_entry && !is_several) {
     plan.op = {session, 1};
     return make_call(std::move(plan), node, client);

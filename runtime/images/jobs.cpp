@@ -13,6 +13,7 @@
 #include <optional>
 
 #include "messages/unique_fd.hpp"
+#include "messages/vm_suspension.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/files.hpp"
@@ -20,6 +21,7 @@
 #include "runtime/images/program.hpp"
 #include "runtime/vm/at_rest.hpp"
 #include "runtime/vm/firmware.hpp"
+#include "runtime/words/text.hpp"
 
 namespace blixard::images {
 namespace {
@@ -70,6 +72,23 @@ std::uint64_t announced_bytes(const std::string& headers) {
       bytes = std::strtoull(line.c_str() + length.size(), nullptr, 10);
   }
   return bytes;
+}
+
+/// What the cluster knows to be in the way; the VM's supervisor knows more.
+checked has_memory_to_save(const pb::Vm& vm, const pb::SnapshotTake& what) {
+  if (what.name().empty())
+    return tl::unexpected(make_error(errc::invalid_argument, "a backup has no memory"));
+  if (vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED) return {};
+  const auto& spec = vm.spec();
+  const auto whose = spec.tenant() == tenant_or_default({}) ? "" : " --tenant " + spec.tenant();
+  const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING;
+  return tl::unexpected(
+      make_error(errc::invalid_state,
+                 "VM '" + spec.name() + "' is " +
+                     std::string{is_suspended(vm) ? "suspended" : words::phase_name(vm.phase())} +
+                     ": only the memory of a running guest can be saved",
+                 "`" + std::string{is_wanted ? "wait vm " : "vm start "} + spec.name() + whose +
+                     "` first, or leave out --memory"));
 }
 
 }  // namespace
@@ -355,7 +374,8 @@ tl::expected<vm::snapshot_facts, error> jobs::order_snapshot(job& j,
                             const std::scoped_lock lock{to->mutex};
                             return to->progress && to->progress(done, total);
                           },
-                      .done = [to](result r) { to->came.set_value(std::move(r)); }});
+                      .done = [to](result r) { to->came.set_value(std::move(r)); },
+                      .memory = what.memory()});
     while (taken.wait_for(100ms) != std::future_status::ready) {
       if (goes_on(j)) continue;
       const std::scoped_lock lock{to->mutex};
@@ -383,6 +403,9 @@ tl::expected<pb::Vm, error> jobs::find_vm(const job& j) const {
 tl::expected<vm::snapshot_facts, error> jobs::copy_disks(job& j, const std::string& target) const {
   const auto before = find_vm(j);
   if (!before) return tl::unexpected(before.error());
+  if (j.wanted.snapshot().memory())
+    if (auto can = has_memory_to_save(*before, j.wanted.snapshot()); !can)
+      return tl::unexpected(can.error());
   if (before->node() == self_ || (before->node() != 0 && !vm::is_at_rest(*before)))
     return order_snapshot(j, target);
   auto facts = others_.copy_unplaced(*before, target, [&](std::uint64_t bytes) {
@@ -429,6 +452,7 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   source.set_frozen(facts->frozen);
   for (const auto& disk : facts->disks)
     if (done) done = keep(j, disk, image);
+  if (done && facts->memory) done = keep_memory(j, *facts->memory, image);
   if (done) {
     if (what.name().empty()) return image;
     const auto own = files_.path_of(image.files(0).hash());
@@ -436,6 +460,8 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
     return add(j, image);
   }
   for (const auto& disk : facts->disks) ::unlink(disk.file.c_str());
+  if (facts->memory)
+    for (const auto* file : {&facts->memory->ram, &facts->memory->state}) ::unlink(file->c_str());
   for (const auto& file : image.files())
     if (store::is_of_backup(file.hash())) ::unlink(files_.path_of(file.hash()).c_str());
   return tl::unexpected(done.error());
@@ -460,6 +486,22 @@ checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) cons
   file.set_disk_bytes(disk.bytes);
   file.set_format("raw");
   file.set_disk(disk.name);
+  return {};
+}
+
+/// In the order of pb::Image.memory_files.
+checked jobs::keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const {
+  *image.mutable_memory() = memory.facts;
+  for (const auto* path : {&memory.ram, &memory.state}) {
+    const auto bytes = size_of(*path);
+    const auto hash = hash_file(*path, progress_of(j, pb::Task::CHECKING, bytes));
+    if (!hash) return tl::unexpected(hash.error());
+    if (auto placed = files_.place(*path, *hash); !placed) return placed;
+    if (others_.vouch) others_.vouch(*hash);
+    auto& file = *image.add_memory_files();
+    file.set_hash(*hash);
+    file.set_bytes(bytes);
+  }
   return {};
 }
 

@@ -58,7 +58,8 @@ class jobs {
     snapshot_fn snapshot;
     copy_fn copy_unplaced;
     targets_fn targets = {};
-    std::function<std::uint64_t()> cluster = {};  // its id
+    std::function<std::uint64_t()> cluster = {};              // its id
+    std::function<void(const std::string& hash)> vouch = {};  // as sound_files::vouch
   };
   /// `patience`: a client that has not asked for so long is gone.
   jobs(const store& files, std::uint64_t self, helpers others, std::chrono::milliseconds patience)
@@ -165,6 +166,7 @@ class jobs {
                                                                    const std::string& target) const;
   [[nodiscard]] tl::expected<pb::Image, error> take_snapshot(job& j) const;
   [[nodiscard]] checked keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const;
+  [[nodiscard]] checked keep_memory(job& j, const vm::saved_memory& memory, pb::Image& image) const;
   [[nodiscard]] checked bring(job& j, const std::string& path) const;
   [[nodiscard]] checked take_in(job& j, const coming_file& from, pb::ImageFile& as) const;
   [[nodiscard]] pb::Firmware firmware_in(const std::string& path, const std::string& format,

@@ -30,6 +30,7 @@ constexpr std::size_t copies_wanted = 2;
 constexpr int fetchers = 2;
 constexpr int makers = 2;
 constexpr auto fetch_again = 3s;
+constexpr std::size_t doublings_max = 7;
 constexpr auto gone_after = 10s;  // an image that the cluster does not know
 constexpr int ask_less_often = 10;
 constexpr std::int64_t temporary_s = 3600;
@@ -95,7 +96,8 @@ stock::stock(settings s)
              .snapshot = settings_.snapshot,
              .copy_unplaced = std::bind_front(&stock::copy_unplaced, this),
              .targets = settings_.targets,
-             .cluster = [this] { return cluster_.value(); }},
+             .cluster = [this] { return cluster_.value(); },
+             .vouch = std::bind_front(&sound_files::vouch, &sound_)},
             settings_.patience) {}
 
 stock::~stock() { stop(); }
@@ -201,9 +203,14 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
   for (const auto& image : images) {
     if (image.passing() && is_first_there(image.files(0), there, self))
       passing.insert(image.name());
-    for (const auto& file : image.files()) {
+    for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
+      const bool is_memory = i >= image.files_size();
+      const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);
+      // A memory is of use where its disk is.
+      const auto& ranked_as = is_memory ? image.files(0).hash() : file.hash();
       auto& k = known[file.hash()];
       if (!k.name.empty()) continue;  // another image has the same one
+      k.is_memory = is_memory;
       k.name = image.name();
       k.bytes = file.bytes();
       std::set<std::uint64_t> holders;
@@ -220,7 +227,7 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
         continue;
       const bool is_next = std::ranges::none_of(there, [&](const auto& other) {
         return !holders.contains(other.first) &&
-               rank(file.hash(), other.first) < rank(file.hash(), self);
+               rank(ranked_as, other.first) < rank(ranked_as, self);
       });
       if (is_next && there.contains(self)) missing.push_back(file.hash());
     }
@@ -230,6 +237,7 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
     known_ = std::move(known);
     learned_ = clock::now();
     is_current_ = is_current;
+    std::erase_if(damaged_, [this](const auto& hash) { return !known_.contains(hash); });
     std::erase_if(passing_, [&](const auto& p) { return !passing.contains(p.first); });
     for (const auto& name : passing) passing_.try_emplace(name, learned_ + settings_.passing_for);
     if (const auto own = there.find(self); own != there.end())
@@ -242,8 +250,10 @@ void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::No
 bool stock::is_curious() const {
   const std::scoped_lock lock{mutex_};
   return std::ranges::any_of(orders_, [this](const auto& o) {
-    return std::ranges::any_of(o->disks,
-                               [this](const auto& d) { return !known_.contains(d.hash); });
+    return std::ranges::any_of(o->disks, [&](const auto& d) {
+      const bool may_give_up = d.format == vm::memory_format && learned_ <= o->since;
+      return o->needs(d) && (!known_.contains(d.hash) || (may_give_up && !store_.has(d.hash)));
+    });
   });
 }
 
@@ -310,6 +320,7 @@ void stock::fetch_some() {
 void stock::fetch_one(const std::string& hash) {
   fetch_source from{.hash = hash, .cluster = cluster_, .tls = settings_.tls};
   std::string name;
+  bool is_memory = false;
   {
     const std::scoped_lock lock{mutex_};
     const auto known = known_.find(hash);
@@ -320,6 +331,12 @@ void stock::fetch_one(const std::string& hash) {
     from.bytes = known->second.bytes;
     from.nodes = known->second.places;
     name = known->second.name;
+    is_memory = known->second.is_memory;
+    // The file of the one that was asked first may be damaged.
+    if (!from.nodes.empty()) {
+      const auto first = static_cast<std::ptrdiff_t>(wanted_[hash].failures % from.nodes.size());
+      std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
+    }
   }
   const auto path = store_.temporary("fetch", hex_of(hash));
   const auto progress = [&](std::uint64_t done) {
@@ -332,15 +349,22 @@ void stock::fetch_one(const std::string& hash) {
                   .and_then([&] { return store_.place(path, hash); });
   if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
   if (!done && done.error().code == errc::disk_full) ::unlink(path.c_str());
+  if (done && is_memory) sound_.vouch(hash);
   const std::scoped_lock lock{mutex_};
   if (done) {
     wanted_.erase(hash);
+    damaged_.erase(hash);
     if (settings_.log) settings_.log("info", "has image " + name + " now");
     return;
   }
   auto& f = wanted_[hash];
   f.running = false;
-  f.not_before = clock::now() + fetch_again;
+  // Nobody waits for a memory once all of its nodes have been tried, and each try may be all of it.
+  const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
+  const bool has_untried = is_memory && f.failures + 1 < from.nodes.size();
+  f.not_before = clock::now() + (has_untried ? 0s : fetch_again * (1 << doublings));
+  if (++f.failures > doublings_max && is_memory)
+    f.not_before = clock::time_point::max();  // until a VM wants it
   if (f.why != done.error().message && !stopping_ && settings_.log)
     settings_.log("warn", "cannot fetch image " + name + ": " + done.error().message);
   f.why = done.error().message;
@@ -356,7 +380,18 @@ void stock::make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::
         o->tell = std::move(tell);
         return;
       }
-    for (const auto& d : disks) want(d.hash, true);
+    for (const auto& d : disks) {
+      want(d.hash, true);
+      const auto f = wanted_.find(d.hash);
+      const auto waits_for_it = [&](const auto& o) {
+        return std::ranges::find(o->disks, d.hash, &vm::disk_base::hash) != o->disks.end();
+      };
+      if (d.format != vm::memory_format || f == wanted_.end() ||
+          std::ranges::any_of(orders_, waits_for_it))
+        continue;
+      f->second.failures = 0;  // earlier ones say nothing of now
+      f->second.not_before = {};
+    }
     orders_.push_back(
         std::make_shared<order>(order{std::move(disks), std::move(tell), clock::now()}));
   }
@@ -364,10 +399,13 @@ void stock::make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::
 }
 
 std::shared_ptr<stock::order> stock::next_order() {
-  for (const auto& o : orders_)
-    if (!o->running &&
-        std::ranges::all_of(o->disks, [this](const auto& d) { return store_.has(d.hash); }))
+  for (const auto& o : orders_) {
+    if (o->running) continue;
+    give_up_memory(*o);
+    if (std::ranges::all_of(o->disks,
+                            [&](const auto& d) { return !o->needs(d) || store_.has(d.hash); }))
       return o;
+  }
   return nullptr;
 }
 
@@ -381,6 +419,12 @@ void stock::make_some() {
     }
     o->running = true;
     lock.unlock();
+    if (!has_sound_memory(*o)) {
+      lock.lock();
+      o->running = false;
+      changed_.notify_all();
+      continue;
+    }
     checked done;
     for (const auto& disk : o->disks)
       if (done) done = make(disk);
@@ -389,13 +433,15 @@ void stock::make_some() {
     if (stopping_) return;
     const auto tell = o->tell;
     lock.unlock();
-    tell({.ended = true, .failure = done ? error{.code = errc::ok} : done.error()});
+    tell({.ended = true,
+          .failure = done ? error{.code = errc::ok} : done.error(),
+          .memory_failure = o->memory_failure});
     lock.lock();
   }
 }
 
 checked stock::make(const vm::disk_base& disk) const {
-  if (disk.format == vm::medium_format) return {};
+  if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
   const auto path = store_.temporary("making", disk.disk);
   const auto go_on = [this](std::uint64_t) {
     return !stopping_.load() && has_room(store_.directory(), 0).has_value();
@@ -443,17 +489,19 @@ checked stock::fill(const vm::disk_base& disk, const std::string& path,
 
 std::string stock::how_far(const order& o) const {
   for (const auto& d : o.disks) {
-    if (store_.has(d.hash)) continue;
+    if (!o.needs(d) || store_.has(d.hash)) continue;
     const auto known = known_.find(d.hash);
     if (known == known_.end()) return "looks for its image";
-    const auto& [name, bytes, listed, places] = known->second;
+    const auto& [name, bytes, is_memory, listed, places] = known->second;
     if (places.empty()) return "waits for image " + name + ": no node that has it is up";
     const auto f = wanted_.find(d.hash);
     if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
       return "cannot fetch image " + name + ": " + f->second.why;
     const auto percent = f == wanted_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
-    return "fetches image " + name + ": " + std::to_string(percent) + " %";
+    return (is_memory ? "fetches the memory of " : "fetches image ") + name + ": " +
+           std::to_string(percent) + " %";
   }
+  if (o.disks.front().format == vm::memory_format) return "its memory file is being checked";
   return o.disks.front().format == vm::medium_format ? "" : "its disk is being made from its image";
 }
 
@@ -461,7 +509,7 @@ bool stock::is_hopeless(const order& o) const {
   const auto now = clock::now();
   return !o.running && now - o.since > gone_after && learned_ > o.since + gone_after / 2 &&
          std::ranges::any_of(o.disks, [this](const auto& d) {
-           return !known_.contains(d.hash) && !store_.has(d.hash);
+           return d.format != vm::memory_format && !known_.contains(d.hash) && !store_.has(d.hash);
          });
 }
 

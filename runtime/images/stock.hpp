@@ -29,7 +29,9 @@
 #include "runtime/images/fetch.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/jobs.hpp"
+#include "runtime/images/sound_files.hpp"
 #include "runtime/vm/supervisor.hpp"
+#include "runtime/vm/warm_files.hpp"
 
 namespace blixard::images {
 
@@ -96,6 +98,7 @@ class stock {
   struct known_file {
     std::string name;  // of an image that has it
     std::uint64_t bytes = 0;
+    bool is_memory = false;
     bool listed = false;           // this node is said to have it
     std::vector<endpoint> places;  // of other nodes that have it and are there
   };
@@ -103,6 +106,7 @@ class stock {
     bool urgent = false;  // a VM waits
     bool running = false;
     std::uint64_t done = 0;
+    std::size_t failures = 0;
     std::string why;  // it did not work the last time
     clock::time_point not_before;
   };
@@ -111,6 +115,11 @@ class stock {
     std::function<void(vm::disks_made)> tell;
     clock::time_point since;
     bool running = false;
+    pb::Why memory_failure = {};  // it goes on without its files of vm::memory_format
+
+    [[nodiscard]] bool needs(const vm::disk_base& d) const {
+      return d.format != vm::memory_format || memory_failure.code() == pb::Why::NOTHING;
+    }
   };
 
   void want(const std::string& hash, bool urgent);
@@ -131,9 +140,14 @@ class stock {
   [[nodiscard]] bool is_hopeless(const order& o) const;
   [[nodiscard]] std::vector<std::string> forget_unnamed();
   void note_owned();
+  // stock_memory.cpp
+  [[nodiscard]] std::optional<pb::Why> why_no_memory(const order& o, const std::string& hash) const;
+  void give_up_memory(order& o) const;
+  [[nodiscard]] bool has_sound_memory(order& o);
 
   const settings settings_;
   const store store_;
+  sound_files sound_{store_};
   jobs jobs_;
   cluster_id cluster_;
   std::atomic<bool> stopping_{false};
@@ -150,6 +164,7 @@ class stock {
   std::map<std::string, fetching> wanted_;
   std::vector<std::shared_ptr<order>> orders_;
   std::map<std::string, clock::time_point> unnamed_;  // since when
+  std::set<std::string> damaged_;  // files of memories that were, and have not come again
   std::set<std::string> found_;  // may be of another cluster: no image has named it since the start
 };
 

@@ -35,7 +35,7 @@ struct arg_spec {
   completes kind = completes::nothing;
   bool optional = false;
   bool rest = false;              // takes all words that are left
-  bool several = false;           // takes every word that is no flag; --label may stand for them
+  bool several = false;           // takes every word that is no flag, with braces (braces.hpp)
   std::string_view choices = {};  // "on|off" with completes::choice, "image" with listed
 };
 

@@ -18,6 +18,7 @@
 #include "runtime/repl/sums.hpp"
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/vm_devices.hpp"
+#include "runtime/repl/warm.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -117,10 +118,13 @@ pb::ImageItems without_snapshots(const pb::ImageItems& all) {
   return out;
 }
 
-std::string text_of(const pb::SnapshotSource& source) {
-  return "taken from VM " + shown_name(source.tenant(), source.vm()) +
-         (source.frozen() ? ", whose guest agent paused the file systems for it\n"
-                          : " as after a power failure: no guest agent paused its file systems\n");
+std::string source_text(const pb::Image& image, const node_names& names) {
+  const auto& source = image.source();
+  const auto taken = "taken from VM " + shown_name(source.tenant(), source.vm());
+  if (const auto memory = memory_text(image, names); !memory.empty()) return taken + " " + memory;
+  return taken + (source.frozen()
+                      ? ", whose guest agent paused the file systems for it\n"
+                      : " as after a power failure: no guest agent paused its file systems\n");
 }
 
 std::string text_of(const pb::ImageItems& images, const node_names& names) {
@@ -146,7 +150,7 @@ std::string text_of(const pb::ImageItems& images, const node_names& names) {
   if (images.items_size() == 1)
     out += images.items(0).has_cd() ? cd_text(images.items(0)) : firmware_text(images.items(0));
   if (images.items_size() == 1 && images.items(0).has_source())
-    out += text_of(images.items(0).source());
+    out += source_text(images.items(0), names);
   if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
     out += "used by";
     for (const auto& vm : images.items(0).used_by()) out += " " + vm;
@@ -175,6 +179,7 @@ json image_json(const pb::Image& image) {
           {"files", std::move(files)},
           {"firmware", firmware_word(image)},
           {"cd", cd_json(image)},
+          {"memory", memory_json(image)},
           {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
           {"snapshot_of", image.source().vm()},
           {"frozen", image.source().frozen()},

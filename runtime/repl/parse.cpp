@@ -1,8 +1,11 @@
 // From words to an invocation: which command, which flags, how many arguments.
 #include <algorithm>
+#include <iterator>
 
+#include "runtime/base/names.hpp"
 #include "runtime/base/suggest.hpp"
 #include "runtime/base/utf8.hpp"
+#include "runtime/repl/braces.hpp"
 #include "runtime/repl/commands.hpp"
 #include "runtime/repl/node_job.hpp"
 #include "runtime/repl/text_table.hpp"
@@ -152,6 +155,8 @@ class reader {
         flags_end = true;
       } else if (!flags_end && looks_like_flag(word)) {
         if (auto ok = take_flag(word); !ok) return tl::unexpected(ok.error());
+      } else if (!spec().args.empty() && spec().args.back().several) {
+        if (auto ok = take_several(word); !ok) return tl::unexpected(ok.error());
       } else {
         out_.args.push_back(word);
         // The rest is another command, with flags of its own.
@@ -194,6 +199,28 @@ class reader {
     if (auto ok = check_choice(*flag, value); !ok) return ok;
     values.push_back(std::move(value));
     return {};
+  }
+
+  /// New names stand together: in `vm create web --stopped yes` the last word is none.
+  tl::expected<void, error> take_several(const std::string& word) {
+    const bool is_apart = !out_.args.empty() && at_ != behind_names_;
+    const bool is_odd = !out_.args.empty() && word.find('{') == std::string::npos &&
+                        !is_dns_label(lower_case(word));
+    if ((is_apart || is_odd) && spec().args.back().kind == completes::name)
+      return unexpected_word(word);
+    behind_names_ = at_ + 1;
+    auto names = expand_braces(word);
+    if (!names) return tl::unexpected(names.error());
+    if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
+      return refuse("the braces stand for more than " + std::to_string(braces_names_max) + " names",
+                    "give several commands");
+    std::ranges::move(*names, std::back_inserter(out_.args));
+    return {};
+  }
+
+  [[nodiscard]] tl::unexpected<error> unexpected_word(const std::string& word) const {
+    return refuse("unexpected word \"" + shortened(word) + "\"",
+                  short_usage() + "; quote words that contain spaces");
   }
 
   /// Arguments may be any bytes (keys and values are), what a flag says is text.
@@ -243,14 +270,13 @@ class reader {
     std::size_t required = 0;
     for (const auto& a : args) required += a.optional ? 0 : 1;
     const bool several = !args.empty() && args.back().several;
-    if (several && out_.has("--label")) return {};
+    if (spec().act == action::several && out_.has("--label")) return {};
     if (out_.args.size() < required)
       return refuse(spec().name() + " needs " + std::string(args[out_.args.size()].name),
                     short_usage());
     const bool takes_rest = !args.empty() && args.back().rest;
     if (out_.args.size() > args.size() && !takes_rest && !several)
-      return refuse("unexpected word \"" + shortened(out_.args[args.size()]) + "\"",
-                    short_usage() + "; quote words that contain spaces");
+      return unexpected_word(out_.args[args.size()]);
     for (std::size_t i = 0; i < std::min(args.size(), out_.args.size()); ++i) {
       if (args[i].kind != completes::choice) continue;
       const flag_spec as_flag{
@@ -262,6 +288,7 @@ class reader {
 
   std::span<const std::string> words_;
   std::size_t at_ = 0;
+  std::size_t behind_names_ = 0;
   invocation out_;
 };
 

@@ -57,6 +57,8 @@ struct procedure_plan {
 [[nodiscard]] bool asks_first(const invocation& inv, asker who);
 /// Of `vm start` and its like: with more than one name, or --label. Errors: neither, or both.
 [[nodiscard]] tl::expected<bool, error> names_several(const invocation& inv);
+/// `vm create` with more than one name.
+[[nodiscard]] bool creates_several(const invocation& inv);
 [[nodiscard]] std::unique_ptr<procedure> make_several(const procedure_plan& plan);
 
 /// When a task must be done.

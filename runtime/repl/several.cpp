@@ -1,4 +1,5 @@
-// One command for several VMs: `vm stop a b c`, `vm delete --label tier=test`.
+// One command for several VMs: `vm stop a b c`, `vm delete --label tier=test`,
+// `vm create job-{1..50}`.
 //
 //   [list, page by page] ─► names ─► [delete these?] ─► a task each ─► all answers
 //                                                        up to 32 under way
@@ -38,11 +39,14 @@ class several final : public procedure {
     std::unordered_set<std::string_view> seen;
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
-    if (inv_.has("--label")) list_.emplace(list_of(inv_));
-    looks_ = !list_ && names_.size() == 1;
+    const bool are_there = inv_.spec->act == action::several;  // else --label is for the new ones
+    if (are_there && inv_.has("--label")) list_.emplace(list_of(inv_));
+    looks_ = are_there && !list_ && names_.size() == 1;
     one_.spec = inv_.spec;
     one_.flags = inv_.flags;
-    one_.flags.erase("--label");
+    one_.nodes = inv_.nodes;
+    one_.texts = inv_.texts;
+    if (are_there) one_.flags.erase("--label");
     one_.flags.erase("--timeout");
     if (inv_.spec->verb == "delete") one_.flags["--yes"] = {""};  // somebody was asked
   }
@@ -252,6 +256,11 @@ tl::expected<bool, error> names_several(const invocation& inv) {
   if (labels && !inv.args.empty())
     return tl::unexpected(make_error(errc::invalid_argument, "give names or --label, not both"));
   return labels || inv.args.size() > 1;
+}
+
+bool creates_several(const invocation& inv) {
+  return inv.spec->act != action::several && inv.args.size() > 1 && !inv.spec->args.empty() &&
+         inv.spec->args.back().several;
 }
 
 std::unique_ptr<procedure> make_several(const procedure_plan& plan) {

@@ -10,6 +10,7 @@
 #include "runtime/repl/node_job.hpp"
 #include "runtime/repl/parts.hpp"
 #include "runtime/repl/text_table.hpp"
+#include "runtime/repl/warm.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -22,7 +23,14 @@ constexpr std::array vm_and_name{
 constexpr std::array name_arg{
     arg_spec{.name = "SNAPSHOT", .kind = completes::listed, .choices = "snapshot"}};
 constexpr std::array tenant_flags{tenant};
-constexpr std::array create_flags{tenant, time_limit};
+constexpr std::array create_flags{
+    flag_spec{.name = "--memory",
+              .help = "also the running guest's memory, for warm starts; copies share its secrets"},
+    tenant, time_limit};
+constexpr std::array restore_flags{
+    flag_spec{.name = "--cold", .help = "boot, although the snapshot has the guest's memory"},
+    tenant};
+constexpr std::uint32_t memory_level = 2;
 constexpr std::array list_flags{limit, after, stale};
 
 /// As the cluster knows it.
@@ -65,6 +73,7 @@ result create(const invocation& i, const request_context& c) {
   take.set_tenant(wanted->tenant);
   take.set_vm(wanted->vm);
   take.set_name(wanted->name);
+  take.set_memory(i.has("--memory"));
   return make_request(frame_kind::local, query, c);
 }
 
@@ -78,14 +87,17 @@ class snapshot_create final : public procedure {
 
   task::step start(task_clock /*now*/) override {
     if (!wanted_) return finish_with(wanted_.error());
-    pb::Query q;
-    q.set_image_show(wanted_->name);
-    request_context c;
-    c.timeout_ms = timeout_ms_;
-    return send_one(make_request(frame_kind::query, q, c));
+    // A node of an earlier release would leave the memory out, without a word.
+    return asks_level_ ? send_one(local_status(timeout_ms_)) : look_for_name();
   }
   task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
-    if (which > 0) {
+    if (asks_level_ && which == 0) {
+      auto status = result_of(r);
+      if (!status.ok()) return finish_with(std::move(status));
+      return status.answer->status().level() < memory_level ? finish_with(members_are_older())
+                                                            : look_for_name();
+    }
+    if (which > (asks_level_ ? 1U : 0U)) {
       auto next = job_.on_reply(r);
       return next ? std::move(*next) : finish_with(job_.end());
     }
@@ -103,6 +115,7 @@ class snapshot_create final : public procedure {
     take.set_tenant(wanted_->tenant);
     take.set_vm(wanted_->vm);
     take.set_name(wanted_->name);
+    take.set_memory(inv_.has("--memory"));
     return job_.start(std::move(what), {});
   }
   task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
@@ -110,7 +123,16 @@ class snapshot_create final : public procedure {
   [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
 
  private:
+  [[nodiscard]] task::step look_for_name() const {
+    pb::Query q;
+    q.set_image_show(wanted_->name);
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    return send_one(make_request(frame_kind::query, q, c));
+  }
+
   const invocation inv_;
+  const bool asks_level_ = inv_.has("--memory");
   const std::uint32_t timeout_ms_;
   const tl::expected<wanted_snapshot, error> wanted_;
   node_job job_;
@@ -128,6 +150,7 @@ result restore(const invocation& i, const request_context& c) {
   restored.set_tenant(wanted->tenant);
   restored.set_vm(wanted->vm);
   restored.set_image(wanted->name);
+  restored.set_cold(i.has("--cold"));
   return propose(frame_kind::command, command, c);
 }
 
@@ -159,12 +182,24 @@ std::vector<pb::Image> snapshots_in(const pb::ImageItems& images) {
 std::string text_of(const pb::ImageItems& images, const node_names& names) {
   const auto snapshots = snapshots_in(images);
   if (snapshots.empty()) return "no snapshots\n" + more_text(images.truncated(), images.next());
-  text_table table({"SNAPSHOT", "VM", "TAKEN", ">DISK", "FROZEN", "NODES"});
-  for (const auto& one : snapshots)
-    table.add({one.name(), shown_name(one.source().tenant(), one.source().vm()),
-               format_utc(one.created_ms()), format_size(one.files(0).disk_bytes()),
-               one.source().frozen() ? "yes" : "no",
-               dash_if(one.files(0).nodes().empty(), names.of(one.files(0).nodes()))});
+  const bool some_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
+  constexpr std::ptrdiff_t memory_column = 4;
+  std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", "FROZEN", "NODES"};
+  if (some_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
+  text_table table(std::move(titles));
+  for (const auto& one : snapshots) {
+    std::vector<std::string> cells{
+        one.name(),
+        shown_name(one.source().tenant(), one.source().vm()),
+        format_utc(one.created_ms()),
+        format_size(one.files(0).disk_bytes()),
+        dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
+        dash_if(one.files(0).nodes().empty(), names.of(one.files(0).nodes()))};
+    if (some_memory)
+      cells.insert(cells.begin() + memory_column,
+                   dash_if(!one.has_memory(), format_size(one.memory().memory_bytes())));
+    table.add(std::move(cells));
+  }
   return table.str() + more_text(images.truncated(), images.next());
 }
 
@@ -177,7 +212,7 @@ const noun& snapshot_noun() {
                     "snapshot create web@before-update", action::request, create, make_create},
                    {"snapshot", "list", no_args, list_flags, "list all snapshots", "snapshot list",
                     action::request, list},
-                   {"snapshot", "restore", vm_and_name, tenant_flags,
+                   {"snapshot", "restore", vm_and_name, restore_flags,
                     "replace the disks of a stopped VM by those of a snapshot",
                     "snapshot restore web@before-update", action::request, restore},
                    {"snapshot", "delete", name_arg, tenant_flags,
@@ -185,7 +220,10 @@ const noun& snapshot_noun() {
                     action::request, remove}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
-                   return text_of(r.answer->images(), inv.names());
+                   const auto& images = r.answer->images();
+                   const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
+                   return text_of(images, inv.names()) +
+                          (is_new ? template_advice(images.items(0)) : "");
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto snapshots = snapshots_in(r.answer->images());

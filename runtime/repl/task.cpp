@@ -131,7 +131,7 @@ void task::make_procedure_of(const invocation& inv) {
   if (op_.client.empty() || !procedure_) return;
   const auto whole = inv.spec->build(inv, {});
   if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() refuses it
-  if (act_ == action::several)
+  if (act_ == action::several || creates_several(inv))
     broken_ =
         make_error(errc::unsupported, inv.spec->name() + " of several VMs takes no client and seq",
                    "give each VM a command, and a seq, of its own");

@@ -31,7 +31,7 @@ using namespace build;
 
 constexpr std::array vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::array vms_arg{arg_spec{.name = "NAME", .kind = completes::vm, .several = true}};
-constexpr std::array new_vm_arg{arg_spec{.name = "NAME", .kind = completes::name}};
+constexpr std::array new_vm_arg{arg_spec{.name = "NAME", .kind = completes::name, .several = true}};
 constexpr std::string_view listed_phases =
     "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleting";
 constexpr flag_spec by_label{
@@ -296,7 +296,7 @@ const noun& vm_noun() {
   static const noun all{
       .commands =
           {command_spec{"vm", "create", new_vm_arg, create_flags(),
-                        "create a VM, place it and start it",
+                        "create a VM, or many as job-{1..50}; place and start it",
                         "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
                         make_vm_creation},
            command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",

@@ -2,6 +2,7 @@
 // one that is there is what a script asks for again is looked at behind a refusal.
 //
 //   --like VM      vm show VM ─► what it was asked for, and the flags ─► image show ─► vm create
+//   NAME...        all names and flags are checked ─► one such command for each (several.cpp)
 //   --if-missing   vm create ─► refused ─► vm show NAME ─► is all of this so?
 #include <algorithm>
 #include <array>
@@ -72,8 +73,24 @@ tl::expected<pb::VmSpec, error> spec_for(const invocation& i, pb::VmSpec spec) {
   return spec;
 }
 
-result create(const pb::VmSpec& spec, const request_context& c) {
+/// None of several VMs is made where one of them, or all, would be refused for what was typed.
+checked check_several(const invocation& i) {
+  for (const char* flag : {"--ip", "--mac", "--uuid", "--hostname", "--publish", "--disk-image"})
+    if (i.has(flag))
+      return refuse(
+          std::string{flag} + " is for one VM, and " + std::to_string(i.args.size()) + " are named",
+          "leave it out, or create each VM with a command of its own");
+  invocation one = i;
+  for (const auto& name : i.args) {
+    one.args = {name};
+    if (auto ok = check_vm(one); !ok) return ok;
+  }
+  return spec_for(one, {}).map([](const pb::VmSpec&) {});
+}
+
+result create(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
   pb::Command command;
+  command.mutable_vm_create()->set_cold(i.has("--cold"));
   *command.mutable_vm_create()->mutable_spec() = spec;
   return propose(frame_kind::planned, command, c);
 }
@@ -109,6 +126,8 @@ class vm_creation final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
 
   task::step start(task_clock now) override {
+    if (creates_several(inv_))  // it is here only to be refused
+      if (const auto ok = check_several(inv_); !ok) return finish_with(ok.error());
     const auto typed = spec_for(inv_, {});  // before anybody is asked
     if (!typed) return finish_with(typed.error());
     wanted_ = *typed;
@@ -216,7 +235,7 @@ class vm_creation final : public procedure {
     c.client = op_.client;
     c.seq = op_.seq;
     c.timeout_ms = timeout_ms_;
-    return send_one(create(spec, c));
+    return send_one(create(spec, inv_, c));
   }
 
   /// The VM of that name is what somebody asks for, or the refusal says what it is not.
@@ -269,10 +288,12 @@ class vm_creation final : public procedure {
 
 result build::vm_create(const invocation& i, const request_context& c) {
   const auto spec = spec_for(i, {});
-  return spec ? create(*spec, c) : tl::unexpected(spec.error());
+  return spec ? create(*spec, i, c) : tl::unexpected(spec.error());
 }
 
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
+  if (creates_several(plan.inv))
+    return check_several(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
   if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_newer_flags(plan.inv))
     return nullptr;
   return std::make_unique<vm_creation>(plan);

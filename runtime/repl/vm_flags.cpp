@@ -59,6 +59,7 @@ constexpr std::array all_flags{
               .help = "start from this image; see image list",
               .kind = completes::listed,
               .choices = "image"},
+    flag_spec{.name = "--cold", .help = "boot, although the image is a snapshot with its memory"},
     flag_spec{.name = "--firmware",
               .value = "F",
               .help = "bios, uefi, or secure: UEFI with secure boot [what its image needs]",

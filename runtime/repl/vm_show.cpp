@@ -31,6 +31,7 @@
 #include "runtime/repl/vm_move.hpp"
 #include "runtime/repl/vm_network.hpp"
 #include "runtime/repl/vm_windows.hpp"
+#include "runtime/repl/warm.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -389,6 +390,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   add_devices(vm, f);
   add_policies(vm, names, f);
   add_image(spec, f);
+  f.add("warm start", warm_text(vm));
   f.add("tpm", tpm_text(vm));
   f.add("windows", windows_text(vm));
   f.add("note", too_small_for_windows_text(spec));
@@ -424,6 +426,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
 std::string vm_line(const pb::Vm& vm, const node_names& names) {
   std::string out = shown_name(vm.spec()) + ": " + shown_phase(vm);
   if (vm.node() != 0) out += " on node " + names.of(vm.node());
+  out += warm_to_come(vm);
   if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + std::string{health_name(vm.health())};
   if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
     out += " (" + printable(why) + ")";
@@ -482,6 +485,7 @@ json vm_json(const pb::Vm& vm) {
       {"screen", has_screen(spec)},
       {"on_host_stop", host_stop_name(spec.on_host_stop())},
       {"saved_memory", suspension_json(vm)},
+      {"warm", warm_json(vm)},
       {"tpm", tpm_name(vm)},
       {"windows", windows_json(vm)},
       {"copies", spec.copies()},

@@ -26,6 +26,7 @@
 #include "runtime/state/text.hpp"
 #include "runtime/state/tpm_and_windows.hpp"
 #include "runtime/state/vm_files.hpp"
+#include "runtime/state/warm.hpp"
 
 namespace blixard::state {
 namespace {
@@ -70,6 +71,16 @@ void refuse_unknown(std::string_view name, pb::Answer& answer) {
 
 bool is_known(const pb::ImageFile& file, std::uint64_t node) {
   return std::ranges::find(file.nodes(), node) != file.nodes().end();
+}
+
+/// Those of its disks, then those of its memory.
+const pb::ImageFile& file_at(const pb::Image& image, int place) {
+  return place < image.files_size() ? image.files(place)
+                                    : image.memory_files(place - image.files_size());
+}
+pb::ImageFile& file_at(pb::Image& image, int place) {
+  return place < image.files_size() ? *image.mutable_files(place)
+                                    : *image.mutable_memory_files(place - image.files_size());
 }
 
 /// VMs with a disk that is still to be made of one of its files.
@@ -120,6 +131,9 @@ class image_commands : at_work {
 
  private:
   [[nodiscard]] image_table& table() const { return std::get<image_table>(tables.all); }
+  [[nodiscard]] int count_files(const pb::Image& image) const {
+    return image.files_size() + (level() >= warm_level ? image.memory_files_size() : 0);
+  }
   [[nodiscard]] bool is_sound(const pb::Image& image, pb::Answer& answer) const;
   void note_boot(pb::SnapshotSource& source) const;
   [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
@@ -177,14 +191,18 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   };
   const bool is_anothers =
       old != nullptr && level() >= rights_level && tenant_of(*old) != tenant_of(image);
-  if (is_anothers || (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
+  const bool has_other_memory =
+      old != nullptr && level() >= warm_level &&
+      !std::ranges::equal(old->memory_files(), image.memory_files(), same);
+  if (is_anothers || has_other_memory ||
+      (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
     return refuse(answer, errc::already_exists, "there is an " + label(*old),
                   "choose another name, or `image delete " + image.name() + "` first");
   if (old != nullptr) {  // the same command came twice, or another one for the same files
     *answer.mutable_images()->add_items() = *old;
     return finish_task(*this, request.task());
   }
-  if (!may_finish(*this, request.task(), answer)) return;
+  if (!may_finish(*this, request.task(), answer) || !describe_memory(*this, image, answer)) return;
   if (table().items().size() >= images_max)
     return refuse(answer, errc::quota_exceeded,
                   "there are " + std::to_string(images_max) + " images, the most");
@@ -192,7 +210,8 @@ void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
   image.set_created_ms(time_ms);
   image.set_created_index(applied.value());
   if (level() >= own_system_level && image.has_source()) note_boot(*image.mutable_source());
-  for (auto& file : *image.mutable_files()) {
+  for (int f = 0; f < count_files(image); ++f) {
+    auto& file = file_at(image, f);
     file.clear_nodes();
     file.add_nodes(request.node());
   }
@@ -212,13 +231,13 @@ void image_commands::files(const pb::ImageFiles& told, pb::Answer& answer) {
   std::vector<pb::Image> changed;
   table().items().for_each([&](const image_table::item& i) {
     pb::Image now;
-    for (int f = 0; f < i.message->files_size(); ++f) {
-      const auto& file = i.message->files(f);
+    for (int f = 0; f < count_files(*i.message); ++f) {
+      const auto& file = file_at(*i.message, f);
       const bool is_new = here.contains(file.hash()) && !is_known(file, told.node());
       const bool is_lost = gone.contains(file.hash()) && is_known(file, told.node());
       if (!is_new && !is_lost) continue;
       if (now.name().empty()) now = *i.message;
-      auto& nodes = *now.mutable_files(f)->mutable_nodes();
+      auto& nodes = *file_at(now, f).mutable_nodes();
       if (is_new)
         nodes.Add(told.node());
       else
@@ -407,6 +426,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   next.set_generation(vm->generation() + 1);
   note(next, now(),
        make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
+  if (!plan_warm_start(*this, next, *image, warmth{request.cold()}, answer)) return;
   *answer.mutable_vm() = next;
   vms_and_nodes.put_vm(std::move(next));
   ask_for_removals(vms_and_nodes, lists);
@@ -527,6 +547,7 @@ void renew_bases(const at_work& w, pb::Vm& vm) {
 
 node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
                    const plan_options& options) {
+  if (const auto warm = with_memory(w, vm, decision, options)) return warm;
   const node_id best{decision.node()};
   const auto strategy = vm.spec().placement().strategy();
   const auto* image = images(w.tables).find(vm.spec().image());

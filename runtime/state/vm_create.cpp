@@ -23,6 +23,7 @@
 #include "runtime/state/text.hpp"
 #include "runtime/state/trash.hpp"
 #include "runtime/state/vm_files.hpp"
+#include "runtime/state/warm.hpp"
 #include "runtime/words/reasons.hpp"
 
 namespace blixard::state {
@@ -155,6 +156,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   pb::Image image;
   if (w.level() != 0 && !resolve_image(w, spec, coming, image, answer)) return false;
   decide_boot(w, spec, image);
+  if (coming == nullptr) take_template(w, spec, image);
   if (!give_devices(w, image, vm, answer)) return false;
   if (!decide_firmware(w, spec, image, answer)) return false;
   // What is put back from a backup has had its first boot.
@@ -204,7 +206,8 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   if (w.level() >= machines_level && spec.backend() != pb::BACKEND_PROCESS) vm.mutable_machine();
   if (!spec.image().empty()) begin_as(w, vm, image);
   give_firmware_disk(w, vm);
-  if (!returns) return true;
+  if (!returns)
+    return coming != nullptr || plan_warm_start(w, vm, image, warmth{create.cold()}, answer);
   former.take_hardware_addresses(vm);
   if (former.is_same_machine(spec.tenant())) {
     vm.set_uuid(create.restored().uuid());

@@ -25,6 +25,7 @@
 #include "runtime/state/tpm_and_windows.hpp"
 #include "runtime/state/vm_files.hpp"
 #include "runtime/state/vm_set.hpp"
+#include "runtime/state/warm.hpp"
 
 namespace blixard::state {
 namespace {
@@ -289,6 +290,7 @@ std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
     hear_of_arrival(*this, *vm, one);
     vm = vms_and_nodes.vm(id);
   }
+  if (hear_of_warm_start(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (hear_of_job(*this, *vm, one)) vm = vms_and_nodes.vm(id);
   if (!vm || vm->generation() != one.generation()) return {};  // it goes, since it has ended

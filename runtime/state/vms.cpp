@@ -34,6 +34,7 @@
 #include "runtime/state/vm_files.hpp"
 #include "runtime/state/vm_lists.hpp"
 #include "runtime/state/vm_set.hpp"
+#include "runtime/state/warm.hpp"
 #include "runtime/words/shown.hpp"
 
 namespace blixard::state {
@@ -456,6 +457,7 @@ void explain(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) 
 }  // namespace
 
 void assign(const at_work& w, pb::Vm& vm, node_id node) {
+  check_warm_start(w, vm, node);
   if (w.level() != 0) adopt_disks(vm);
   vm.set_node(node.value());
   enter(vm, w.now(), pb::PHASE_SCHEDULED);

@@ -30,6 +30,8 @@ void put_words(pb::Vm& vm, const namer& names) {
     vm.mutable_moving()->set_reason(say(vm.moving().why(), limits::level, names));
   if (vm.moved().has_why())
     vm.mutable_moved()->set_reason(say(vm.moved().why(), limits::level, names));
+  if (vm.warm().has_why())
+    vm.mutable_warm()->set_reason(say(vm.warm().why(), limits::level, names));
   put_words(*vm.mutable_rejected(), names);
   for (auto& event : *vm.mutable_events()) put_words(event, names);
 }
@@ -47,7 +49,7 @@ void put_words(pb::Answer& answer, const namer& names) {
 
 bool has_reasons(const pb::Vm& vm) noexcept {
   return vm.has_why() || vm.has_health_why() || !vm.fixes().empty() || !vm.rejected().empty() ||
-         vm.moving().has_why() || vm.moved().has_why();
+         vm.moving().has_why() || vm.moved().has_why() || vm.warm().has_why();
 }
 
 }  // namespace blixard::words

@@ -11,6 +11,7 @@ import { prose } from '../parts/prose.js';
 import { backups } from './vm_backups.js';
 
 const RESTART = { always: 'always', 'on-failure': 'after a failure', never: 'never' };
+const WARM = { planned: 'its next start is from', warm: 'yes, from', cold: 'no, without' };
 
 export const facts = vm =>
   [moves(vm), settings(vm), vm.backend !== 'process' && [addresses(vm), disks(vm), snapshots(vm)], backups(vm)];
@@ -57,6 +58,8 @@ function settings(vm) {
     ['CPU', vm.cpu && each([vm.cpu.model || vm.cpu.wanted, vm.cpu.model === 'host' && h('small', 'cannot move live')])],
     ['Firmware', { bios: 'BIOS', uefi: 'UEFI', secure: 'UEFI with secure boot' }[vm.firmware]],
     ['Image', vm.base_image || vm.image.disk_image || vm.image.kernel],
+    ['Warm start', vm.warm && each([`${WARM[vm.warm.state]} the memory of ${vm.warm.snapshot}`,
+      vm.warm.reason && h('small', prose(vm.warm.reason))])],
     ['CDs', each([devices.cdroms.map(name => name || 'empty').join(', '),
       devices.reason && h('small', prose(devices.reason))])],
     ['Devices', [...devices.of_host, devices.watchdog && 'watchdog'].filter(Boolean).join(', ')],
@@ -122,6 +125,8 @@ function snapshots(vm) {
   return own && vm.disks.length > 0 && card('Snapshots',
     changeButton('Take one', () => takeSnapshot(vm), 'plain small'),
     !own.length ? nothing('It has none.') : h('ul.things', own.map(snapshot =>
-      thing(snapshot.name, snapshot.name.split('@').at(-1), h('p', h('time', clock(snapshot.created_ms))),
+      thing(snapshot.name, snapshot.name.split('@').at(-1),
+        h('p', h('time', clock(snapshot.created_ms)),
+          snapshot.memory && `, with ${size(snapshot.memory.bytes)} of memory`),
         forSnapshot(vm, snapshot)))));
 }
