@@ -109,7 +109,9 @@ pb::VmReport_One vm_reports::all() const {
   job_.tell(r);
   if (!vm_.lives()) return r;
   r.set_pid(vm_.state.pid);
-  if (backend == backend_kind::qemu) *r.mutable_started_as() = machine_in(vm_.plan.argv);
+  // Until it has a process, the plan may be that of the run before, or none.
+  if (backend == backend_kind::qemu && vm_.state.pid != 0)
+    *r.mutable_started_as() = machine_in(vm_.plan.argv);
   r.set_started_index(vm_.plan.started_index);
   r.set_tpm_kept(vm_.state.tpm_kept);
   for (const auto* part : vm_.parts) part->describe(r);

@@ -268,6 +268,7 @@ void vm_entry::carry_out(action a) {
   switch (a) {
     case action::start:
       job_.is_started();
+      vm_.state = {};  // a start may wait: meanwhile nothing of the run before is to be reported
       start_.begin();
       return;
     case action::power_down:

@@ -1,6 +1,6 @@
 # A boot sector that counts in its TPM, through the BIOS (TCG_PassThroughToTPM). It counts once at
 # its start and once for each line that is typed, and prints "count 0001". A new TPM begins at 1.
-# After a line with an "o" it counts and powers off at once.
+# At an "o" it counts and powers off at once. At an "r" it resets the machine.
         .code16
         .set serial, 0x3f8
         .set answer, 0x8000
@@ -41,6 +41,8 @@ wait:   sti
         in %dx, %al
         cmp $'\n', %al
         je count
+        cmp $'r', %al
+        je reset
         cmp $'o', %al
         jne wait
         mov $base + increment - start, %di
@@ -48,6 +50,10 @@ wait:   sti
         mov $0x604, %dx                     # ACPI: S5
         mov $0x2000, %ax
         out %ax, %dx
+        jmp wait
+reset:  mov $6, %al
+        mov $0xcf9, %dx
+        out %al, %dx
         jmp wait
 
 ask:    movw $0, answer + 4 + 22

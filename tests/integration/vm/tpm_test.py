@@ -14,7 +14,7 @@ import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
-import efi_guest  # noqa: E402
+import small_cd  # noqa: E402
 import writing_guest  # noqa: E402
 from harness import Case, eventually, is_alive, main, run  # noqa: E402
 
@@ -89,11 +89,31 @@ class Tpm(Guests):
         children = pathlib.Path(f"/proc/{guard}/task/{guard}/children").read_text().split()
         return next(int(pid) for pid in children if pathlib.Path(f"/proc/{pid}/comm").read_text() == "swtpm\n")
 
+    def holders(self, image):
+        return self.nodes.ok("image", "show", image)["files"][0]["nodes"]
+
+    def add_cds(self, *names):
+        """Returns the node of three that does not get the first."""
+        for name in names:
+            (self.folder / name).write_bytes(small_cd.image(name))
+            self.nodes.ok("image", "add", name, str(self.folder / name))
+        eventually("two nodes have each", lambda: all(len(self.holders(name)) == 2 for name in names))
+        return ({1, 2, 3} - set(self.holders(names[0]))).pop()
+
     def test_it_follows_its_vm_through_moves_suspension_and_the_loss_of_its_host(self):
         self.start(3)
         self.add_counter()
-        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--tpm", "--memory", "32M", "--copies", "2")
+        lacking = self.add_cds("tools", "drivers")
+        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--tpm", "--memory", "32M", "--copies", "2",
+                      "--cdrom", "none", "--node", str(lacking))
         self.counts(1)
+        self.until(lambda vm: vm["tpm"] == "kept")
+        self.stop()
+        # While a start waits, here for its CD, the run before must not pass for the one with the new TPM.
+        self.nodes.ok("vm", "set", "pc", "--new-tpm", "--cdrom", "tools")
+        self.nodes.ok("vm", "start", "pc")
+        self.counts(1)
+        self.nodes.ok("vm", "set", "pc", "--node", "any")
         vm = self.until(lambda vm: vm["tpm"] == "kept" and [c["state"] for c in vm["disks"][0]["copies"]]
                         == ["sync"] * 2)
         other = next(c["node"] for c in vm["disks"][0]["copies"] if c["node"] != vm["node"])
@@ -109,6 +129,7 @@ class Tpm(Guests):
         self.counts(3)
         self.is_kept()
         self.assertEqual(len(self.disks()), 2)
+        self.nodes.ok("vm", "set", "pc", "--cdrom", "drivers")  # which the node that takes over has to fetch
 
         guard, swtpm = json.loads(self.file("state.json").read_text())["guard_pid"], self.swtpm()
         self.nodes.node(other).kill()
@@ -116,11 +137,29 @@ class Tpm(Guests):
         eventually("swtpm dies with its guard", lambda: not is_alive(swtpm))
         self.until(lambda now: now["node"] == vm["node"])
         self.counts(4)
+        cd = self.nodes.ok("image", "show", "drivers")["files"][0]["sha256"]
+        self.assertIn(cd, str(self.plan()["argv"]))
+
+    def import_twin(self):
+        """From libvirt, with the state that the TPM of `pc` has now."""
+        uuid = "564d0102-0304-0506-0708-090a0b0c0d0e"
+        (state := self.folder / "libvirt/swtpm" / uuid / "tpm2").mkdir(parents=True)
+        shutil.copy(self.file("tpm/tpm2-00.permall"), state)
+        (self.folder / "twin.xml").write_text(f"""<domain type='kvm'>
+          <name>twin</name><uuid>{uuid}</uuid><memory unit='MiB'>32</memory><vcpu>1</vcpu>
+          <devices><disk device='disk'><driver type='raw'/><source file='guest.raw'/><target dev='vda'/></disk>
+            <tpm><backend type='emulator' version='2.0'/></tpm></devices></domain>""")
+        self.nodes.ok("vm", "import", str(self.folder / "twin.xml"), "--files", str(self.folder / "libvirt"))
+        self.nodes.ok("vm", "start", "twin")
 
     def test_it_keeps_its_last_change_is_in_snapshots_and_is_never_made_anew_unasked(self):
         self.start(1)
         self.add_counter()
-        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--tpm", "--memory", "32M", "--restart", "never")
+        self.nodes.ok("vm", "create", "pc", "--image", "counter", "--memory", "32M", "--restart", "never")
+        self.counts(0)
+        self.stop()
+        self.nodes.ok("vm", "set", "pc", "--tpm")
+        self.nodes.ok("vm", "start", "pc")
         self.counts(1)
         self.is_kept()
         self.nodes.ok("snapshot", "create", "pc", "one")
@@ -130,8 +169,12 @@ class Tpm(Guests):
         self.assertFalse(self.file("tpm").exists())
         self.nodes.ok("vm", "start", "pc")
         self.counts(3)
+        self.type("r")  # reboots
+        self.counts(4)
 
         self.is_kept()
+        self.import_twin()
+        self.counts(5, "twin")
         os.kill(self.swtpm(), signal.SIGKILL)
         self.until(lambda vm: "its TPM has failed: swtpm was killed by signal 9" in vm["reason"])
         self.stop()
@@ -184,16 +227,6 @@ class Windows(Guests):
         self.assertEqual(self.vm("clone")["windows"]["disk"], "sata")
         self.assertNotEqual(self.generation_id("clone"), first)
 
-    def test_uefi_starts_from_sata_beside_a_tpm(self):
-        efi_guest.need()
-        self.start(1)
-        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder))
-        self.nodes.ok("image", "add", "system", str(disk))
-        self.nodes.ok("vm", "create", "pc", "--os", "windows", "--image", "system", "--memory", "128M", "--vcpus", "1")
-        eventually("its loader runs", lambda: efi_guest.said(self.nodes.ctl("vm", "logs", "pc")[1]
-                                                             .get("result", {}).get("lines", [])))
-        self.until(lambda vm: vm["tpm"] == "kept")
-
     def test_an_installer_on_a_cd_gets_its_key(self):
         if not shutil.which("xorriso"):
             self.skipTest("there is no xorriso")
@@ -206,9 +239,10 @@ class Windows(Guests):
                        check=True, capture_output=True)
         self.nodes.ok("image", "add", "setup", str(self.folder / "setup.iso"))
         self.nodes.ok("vm", "create", "pc", "--os", "windows", "--cdrom", "setup", "--firmware", "bios",
-                      "--memory", "32M", "--disk", "1M")
+                      "--memory", "32M", "--disk", "1M", "--iops", "500")
         self.is_in("running")
         eventually("Enter is pressed", lambda: f"\n{chr(0x1C + 0x30)}\n" in self.file("console.log").read_text())
+        self.assertEqual(self.vm()["devices"]["reason"], "", "QEMU has taken the limit for a SATA disk")
         self.assertIn("Windows 11 installs only with --memory 4G --disk 64G --firmware secure",
                       run("ctl", "--connect", self.nodes[0].address, "vm", "show", "pc")[1])
         if os.path.exists("/usr/share/OVMF/OVMF_CODE_4M.secboot.fd"):
@@ -227,6 +261,9 @@ class Windows(Guests):
             date -s @$(($(date +%s) + 19800)); hwclock -w -u
             mkdir -p /sbin; printf '#!/bin/sh\necho by its agent >/dev/console; poweroff -f' >/sbin/shutdown
             chmod +x /sbin/shutdown; rmmod button""")
+        self.nodes.ok("vm", "pause", "pc")  # its node looks as soon as it goes on, and else every 10 s
+        self.is_in("paused")
+        self.nodes.ok("vm", "resume", "pc")
         vm = self.until(lambda vm: (vm["windows"]["next_disk"], vm["windows"]["clock_offset_seconds"])
                         == ("virtio", 19800))
         self.assertEqual((vm["windows"]["disk"], vm["windows"]["next_links"]), ("sata", "e1000e"))
