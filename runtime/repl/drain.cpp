@@ -166,6 +166,8 @@ class drain final : public procedure {
         return tell(cold_moves_in(result_of(r)), now);
       case stage::why:
         return on_task(result_of(r));
+      case stage::done:
+        return finish_as(result_of(r));
       case stage::told:
         told_ = result_of(r);
         if (!told_.ok()) return finish_with(told_);
@@ -195,7 +197,8 @@ class drain final : public procedure {
     leaving,
     loose,
     in_vain,
-    why
+    why,
+    done
   };
 
   /// 0: the cluster knows no tasks, or was not told yet.
@@ -315,14 +318,28 @@ class drain final : public procedure {
   }
 
   /// What is left there has no room elsewhere.
-  [[nodiscard]] task::step give_up(const std::string& why) const {
+  [[nodiscard]] task::step give_up(const std::string& why) {
     if (!inv_.has("--leave"))
       return finish_with(
           result_of(make_error(errc::unplaceable, why,
                                "the drain continues: make room, or `node undrain " + inv_.args[0] +
                                    "`; --leave skips what fits nowhere else")));
+    return end_well(why);
+  }
+
+  /// The answer to the command shows the node with all that it had.
+  [[nodiscard]] task::step end_well(std::string note = {}) {
+    at_ = stage::done;
+    last_note_ = std::move(note);
+    pb::Query q;
+    q.mutable_node_show()->set_id(node_);
+    return ask_briefly(q);
+  }
+
+  [[nodiscard]] task::step finish_as(const command_result& node) {
+    if (node.ok() && node.answer->has_nodes()) told_.answer = node.answer;
     auto out = finish_with(told_);
-    out.note = why;
+    out.note = last_note_;
     return out;
   }
 
@@ -442,7 +459,7 @@ class drain final : public procedure {
     if (lost_) return finish_with(*lost_);
     const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
     if (!has_all_of_some && starting_.empty() && (copies_.empty() || !waits_for_copies_))
-      return finish_with(told_);
+      return end_well();
     task::step out{.what = kind::wait, .wait_ms = look_every_ms};
     const auto text = what_is_left();
     if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
@@ -493,6 +510,7 @@ class drain final : public procedure {
   std::set<std::uint64_t> others_;         // that could take something
   std::string said_;
   std::string why_said_;  // what the task waits for
+  std::string last_note_;
   command_result told_;
 };
 

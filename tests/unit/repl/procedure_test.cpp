@@ -476,6 +476,8 @@ pb::Answer answer_of_drained(const request& q, bool fits) {
     }
   } else if (query_of(q).has_vm_list()) {
     add_vm(a, "web");
+  } else if (query_of(q).has_node_show()) {
+    a.mutable_nodes()->add_nodes()->set_name("as it is now");
   } else if (query_of(q).has_vm_explain()) {
     EXPECT_TRUE(query_of(q).vm_explain().elsewhere());
     auto& d = *a.mutable_decision();
@@ -532,7 +534,9 @@ TEST_F(procedure_test, a_drain_ends_when_what_has_left_runs_elsewhere) {
   const auto starts = [](pb::Vm& web, int look) {
     if (look > 0 && look < 5) web.set_phase(pb::PHASE_STARTING);
   };
-  EXPECT_TRUE(run("node drain 1", moving_web(looks, starts)).ok());
+  const auto r = run("node drain 1", moving_web(looks, starts));
+  ASSERT_TRUE(r.ok());
+  EXPECT_EQ(r.answer->nodes().nodes(0).name(), "as it is now");
   EXPECT_EQ(looks, 5);
   EXPECT_EQ(notes.back(), "starting elsewhere: web");
 }
