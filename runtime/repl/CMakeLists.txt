@@ -8,7 +8,7 @@ blixard_library(repl
     "drain.cpp elsewhere.cpp first_boot.cpp format.cpp format_json.cpp format_text.cpp help.cpp hotpaths.cpp"
     "policy.cpp policy_show.cpp"
     "figures.cpp top.cpp"
-    "import_plan.cpp vm_import.cpp"
+    "import_plan.cpp vm_from_files.cpp vm_import.cpp"
     "image_add.cpp kv.cpp network.cpp node.cpp"
     "new_file.cpp node_job.cpp nouns.cpp parts.cpp procedure.cpp qcow2_file.cpp quota.cpp
      several.cpp tools.cpp"

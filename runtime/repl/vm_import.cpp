@@ -1,8 +1,5 @@
 // `vm import`: a VM of another hypervisor (runtime/imports) becomes one of the cluster, by the way
-// that a backup takes (vm_restore.cpp).
-//
-//   source ─► report ─► can it be? ─► its files to a node ─► one image of raw disks ─► vm create
-//                                  └─ --check ends here
+// that a backup takes (vm_from_files.hpp). First comes a report; --check ends with that.
 //
 // An upload that was broken off goes on where it ended when the command is given again.
 #include "runtime/repl/vm_import.hpp"
@@ -10,7 +7,6 @@
 #include <algorithm>
 #include <array>
 #include <memory>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -31,6 +27,7 @@
 #include "runtime/repl/text_table.hpp"
 #include "runtime/repl/upload.hpp"
 #include "runtime/repl/vm_flags.hpp"
+#include "runtime/repl/vm_from_files.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -130,76 +127,41 @@ error failure_of(const pb::ImportReport& report) {
 
 // ---------------------------------------------------------------- the steps
 
-class vm_import final : public procedure {
+class vm_import final : public vm_from_files {
  public:
-  explicit vm_import(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+  explicit vm_import(const procedure_plan& plan) : vm_from_files(plan, uploads_stay::always) {}
 
   task::step start(task_clock /*now*/) override {
-    if (const auto typed = inv_.spec->build(inv_, {}); !typed) return finish_with(typed.error());
+    if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
     std::vector<std::string> folders;
-    for (const auto& folder : inv_.values("--files"))
+    for (const auto& folder : inv().values("--files"))
       folders.push_back(expand_home(folder, home_directory()));
-    auto planned = imports::open_source(expand_home(inv_.args[0], home_directory()), folders)
-                       .and_then([&](const auto& from) { return plan_import(inv_, from); });
+    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), folders)
+                       .and_then([&](const auto& from) { return plan_import(inv(), from); });
     if (!planned) return finish_with(planned.error());
     plan_ = std::move(*planned);
     if (!plan_.report.problems().empty())
       return end_with_report(result_of(failure_of(plan_.report)));
     if (const auto opened = open_files(); !opened) return finish_with(opened.error());
-    return send_one(build::local_status(timeout_ms_));
-  }
-
-  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
-    switch (doing_) {
-      case work::level:
-        return take_level(result_of(r), now);
-      case work::check:
-        return take_check(result_of(r));
-      case work::image:
-        return take_image(result_of(r), now);
-      case work::upload:
-        if (auto next = files_[sent_].on_reply(r)) return std::move(*next);
-        return files_[sent_].end().ok() ? send_next() : finish_with(files_[sent_].end());
-      case work::job:
-        if (auto next = job_->on_reply(r)) return std::move(*next);
-        return take_job(now);
-      case work::create:
-        return take_vm(result_of(r), now);
-      case work::take_back:
-        break;
-    }
-    return finish_with(std::move(end_));
-  }
-
-  task::step on_timer(task_clock /*now*/) override {
-    return doing_ == work::job ? job_->on_timer() : files_[sent_].on_timer();
-  }
-
-  std::vector<request> last_words() override {
-    if (doing_ == work::job) return job_->last_words();
-    if (doing_ == work::upload && files_.front().node())
-      return {job_->end_before_start(files_.front().node())};
-    if (doing_ == work::create || doing_ == work::take_back) return {delete_image({})};
-    return {};
+    return send_one(build::local_status(context().timeout_ms));
   }
 
  private:
-  enum class work : std::uint8_t { level, check, image, upload, job, create, take_back };
-
   /// The image has the same name for the same files: what an earlier try has made is used.
   tl::expected<void, error> open_files() {
     auto& spec = plan_.spec;
     for (const auto& layer : plan_.files) {
-      auto& file = files_.emplace_back(std::string{imports::base_name(layer.file.name)},
-                                       layer.file.path, timeout_ms_);
+      auto& file = add_file(
+          {std::string{imports::base_name(layer.file.name)}, layer.file.path, context().timeout_ms},
+          layer.file.name);
       if (auto ok = file.open(layer.file.offset, layer.file.bytes); !ok) return ok;
-      if (files_.size() == 1) {
+      if (&layer == &plan_.files.front()) {
         image_.set_upload(file.id());
         image_.set_hash(layer.hash);
         continue;
       }
       auto& more = *image_.add_more();
-      more.set_disk(std::to_string(files_.size() - 1));
+      more.set_disk(std::to_string(image_.more_size()));
       more.set_upload(file.id());
       more.set_hash(layer.hash);
     }
@@ -210,12 +172,7 @@ class vm_import final : public procedure {
     image_.set_vm(spec.name());
     image_.set_name("import-" + hex_digits(hash_text(image_.SerializeAsString())));
     spec.set_image(image_.name());
-    job_.emplace("VM " + spec.name(), timeout_ms_);
     return {};
-  }
-
-  [[nodiscard]] request_context context(task_clock now = {}) const {
-    return {.now_ms = now.wall_ms, .timeout_ms = timeout_ms_};
   }
 
   [[nodiscard]] task::step end_with_report(command_result r) const {
@@ -231,15 +188,14 @@ class vm_import final : public procedure {
   }
 
   /// Asked as of a VM that runs: one that no node could start is of no use.
-  task::step take_level(command_result got, task_clock now) {
+  task::step on_first_answer(command_result got, task_clock now) override {
     if (!got.ok()) return end_with_report(std::move(got));
     if (got.answer->status().level() < imports_level) return finish_with(members_are_older());
-    doing_ = work::check;
-    pb::Command c;
-    auto& spec = *c.mutable_vm_check()->mutable_create()->mutable_spec();
+    pb::VmCheck wanted;
+    auto& spec = *wanted.mutable_create()->mutable_spec();
     spec = plan_.spec;
     spec.set_desired(pb::DESIRED_RUNNING);
-    auto& image = *c.mutable_vm_check()->mutable_image();
+    auto& image = *wanted.mutable_image();
     image.set_name(image_.name());
     image.set_passing(true);
     for (const auto& disk : plan_.disks.disks()) {
@@ -249,86 +205,40 @@ class vm_import final : public procedure {
       file.set_format("raw");
       for (const auto& part : disk.extents()) file.set_disk_bytes(file.disk_bytes() + part.bytes());
     }
-    return send_one(build::propose(frame_kind::command, c, context(now)));
+    return check(std::move(wanted), now);
   }
 
-  task::step take_check(command_result got) {
+  task::step on_check(command_result got) override {
     if (got.failure.code == errc::already_exists)
       got.failure.hint =
           "a second VM of the same source needs a NAME behind the file, and --new-identity";
     if (got.answer && got.answer->has_decision())  // which says what each node lacks
       return with_report(finish_with(std::move(got)));
-    if (!got.ok() || inv_.has("--check")) return end_with_report(std::move(got));
-    doing_ = work::image;
-    pb::Query q;
-    q.set_image_show(image_.name());
-    return with_report(send_one(build::make_request(frame_kind::query, q, context())));
+    if (!got.ok() || inv().has("--check")) return end_with_report(std::move(got));
+    return with_report(bring("VM " + plan_.spec.name()));
   }
 
-  task::step take_image(command_result got, task_clock now) {
-    if (got.ok()) return make_vm(got.answer->images().items(0), now);
-    if (got.failure.code != errc::not_found) return finish_with(std::move(got));
-    doing_ = work::upload;
-    return files_.front().start({}, job_->purpose_of(image_));
-  }
+  [[nodiscard]] pb::ImageImport image_to_add() const override { return image_; }
 
-  /// All of them to the node that has the first.
-  task::step send_next() {
-    const auto on = files_[sent_].node();
-    if (++sent_ < files_.size()) return files_[sent_].start(on, job_->purpose_of(image_));
-    doing_ = work::job;
-    pb::JobStart what;
-    *what.mutable_image() = image_;
-    return job_->start(std::move(what), on);
-  }
-
-  task::step take_job(task_clock now) {
-    auto got = job_->end();
-    for (std::size_t i = files_.size(); i-- > 0;)
-      got = in_words_of(std::move(got), plan_.files[i].file.name,
-                        i == 0 ? "FILE" : "FILE:" + std::to_string(i));
-    return got.ok() ? make_vm(got.answer->images().items(0), now) : finish_with(std::move(got));
-  }
-
-  task::step make_vm(const pb::Image& image, task_clock now) {
-    doing_ = work::create;
-    pb::Command c;
-    auto& spec = *c.mutable_vm_create()->mutable_spec();
+  [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
+                                                               node_id /*on*/) const override {
+    pb::VmCreate out;
+    auto& spec = *out.mutable_spec();
     spec = plan_.spec;
     if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.firmware() == pb::FIRMWARE_UEFI)
       spec.set_firmware(pb::FIRMWARE_UEFI);
-    return send_one(build::propose(frame_kind::planned, c, context(now)));
+    return out;
   }
 
-  task::step take_vm(command_result got, task_clock now) {
-    if (!got.ok()) {
-      doing_ = work::take_back;
-      end_ = std::move(got);
-      return send_one(delete_image(now));
-    }
-    auto end = finish_with(std::move(got));
-    for (const auto& note : job_->notes()) end.note += printable(note) + "; ";
-    end.note += "once its source is shut down, `" +
-                command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "` starts it";
-    return end;
+  [[nodiscard]] std::string last_note(const std::vector<std::string>& found) const override {
+    std::string out;
+    for (const auto& note : found) out += printable(note) + "; ";
+    return out + "once its source is shut down, `" +
+           command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "` starts it";
   }
 
-  /// Refused where the VM was made all the same, and needs it.
-  [[nodiscard]] request delete_image(task_clock now) const {
-    pb::Command c;
-    c.set_image_delete(image_.name());
-    return build::propose(frame_kind::command, c, context(now));
-  }
-
-  const invocation inv_;
-  const std::uint32_t timeout_ms_;
   import_plan plan_;
   pb::ImageImport image_;
-  std::vector<upload> files_;  // as the plan has them
-  std::size_t sent_ = 0;       // of these
-  work doing_ = work::level;
-  std::optional<node_job> job_;
-  command_result end_;
 };
 
 /// What can be said of the words alone.
