@@ -2,6 +2,7 @@
 """`vm import`: disks of every format arrive byte for byte, a VM keeps its identity and starts, and what cannot
 work is said before anything is copied. All sources are made here, with qemu-img and swtpm."""
 import hashlib
+import json
 import pathlib
 import shutil
 import socket
@@ -16,6 +17,7 @@ import efi_guest  # noqa: E402
 from harness import SharedCluster, eventually, main, run  # noqa: E402
 
 MIB = 1 << 20
+BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 MAC, UUID = "00:50:56:aa:01:02", "564d0102-0304-0506-0708-090a0b0c0d0e"
 OVF = f"""<Envelope>
  <References><File id="a" href="data.vmdk"/><File id="b" href="system.vmdk"/></References>
@@ -78,7 +80,11 @@ class Import(SharedCluster):
         def said():
             code, answer = self.nodes.ctl("vm", "logs", name, "-n", "10000")
             return code == 0 and guest.said(answer["result"]["lines"])
-        return eventually(lambda: f"{name} counts: {self.nodes.ctl('vm', 'show', name)}", said)[0]
+        return eventually(lambda: f"{name} counts: {self.nodes.ctl('vm', 'show', name)}", said, BOOT_SECONDS)[0]
+
+    def stop(self, name):
+        self.nodes.ok("vm", "stop", name, "--force")
+        self.nodes.ok("wait", "vm", name, "--for=stopped")
 
     def test_each_format_arrives_as_the_disk_that_it_holds(self):
         disk = counting_disk.image() + bytes(MIB) + self.random.randbytes(2 * MIB)
@@ -140,12 +146,17 @@ class Import(SharedCluster):
         self.assertIn(f"-uuid\0{UUID}\0", pathlib.Path(f"/proc/{pid}/cmdline").read_text())
         self.assertEqual((self.folder / "web.ova").read_bytes(), source)
 
-    def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry(self):
+    def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry_which_new_variables_lack(self):
         efi_guest.need()
         efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), "/EFI/debian/grubx64.efi")
         self.shell("qemu-img convert -O vhdx -o block_size=1M disk.raw installed.vhdx")
         self.imported("installed.vhdx", "--memory", "128M", "--vcpus", "1")
         self.assertEqual(self.first_words("installed", efi_guest), 1)
+        self.stop("installed")
+        self.nodes.ok("vm", "set", "installed", "--reset-variables")
+        self.nodes.ok("vm", "start", "installed")
+        eventually("it says why it does not boot",
+                   lambda: "UEFI finds no loader" in self.nodes.ok("vm", "show", "installed")["reason"], BOOT_SECONDS)
 
     def test_variables_and_tpm_of_proxmox_come_along(self):
         efi_guest.need()
@@ -166,6 +177,16 @@ class Import(SharedCluster):
         length = int.from_bytes(firmware[MIB + 16:MIB + 20], "little")
         self.assertGreater(length, 1000)
         self.assertIn(firmware[MIB + 24:][:length], (self.folder / "pve/vm-1-disk-2").read_bytes())
+
+        self.assertNotIn(b"Windows UEFI CA 2023", firmware)
+        self.nodes.ok("vm", "set", "mail", "--renew-keys")
+        self.nodes.ok("vm", "start", "mail")
+        vm = self.nodes.ok("wait", "vm", "mail")
+        self.stop("mail")
+        plan = json.loads((self.nodes[0].data / "vms" / str(vm["id"]) / "spec.json").read_text())
+        renewed = pathlib.Path(plan["tpm"]["disk"]).read_bytes()[:MIB // 2]
+        for key in (b"Microsoft Corporation UEFI CA 2011", b"Windows UEFI CA 2023"):
+            self.assertIn(key, renewed)
 
 
 if __name__ == "__main__":

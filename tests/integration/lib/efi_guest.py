@@ -66,5 +66,11 @@ def disk(file, program, place=USUAL_PLACE):
     return file
 
 
+def stored(variables):
+    """The number that is in these bytes of a firmware's flash."""
+    ours = re.escape(struct.pack("<QQ", 0x64726178696c62, 1) + "n\0".encode("utf-16-le"))
+    return max((int.from_bytes(n, "little") for n in re.findall(ours + rb"(..)\0{6}", variables, re.S)), default=0)
+
+
 def said(lines):
     return [int(n) for n in re.findall(r"n=(\d{6});", "\n".join(lines))]

@@ -9,7 +9,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import small_cd  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import Case, eventually, main, run  # noqa: E402
 
 NODE = ("--backend", "qemu", "--disk", "10G", "--memory", "4G")
 SMALL = ("--memory", "32M", "--stop-timeout", "1")
@@ -107,7 +107,7 @@ class Devices(Case):
         )
         return (last - first - 1) / (time.monotonic() - began)
 
-    def test_limits_change_while_it_runs_and_it_has_a_device_that_is_not_plugged_in(self):
+    def test_limits_change_while_it_runs_and_a_restored_vm_does_without_its_cd_and_its_device(self):
         self.nodes = self.cluster(1, *NODE, "--device", "dongle=usb:ffff:fffe")
         self.add("counter", counting_disk.image())
         self.vm("create", "--image", "counter", "--device", "dongle", *SMALL)
@@ -126,6 +126,19 @@ class Devices(Case):
         eventually("it is fast again", lambda: self.counts_a_second() > 4)
         self.assertEqual(self.vm()["devices"]["reason"], "")
         self.refused("cannot be saved", "vm", "suspend", "pc")
+
+        self.add("tools", small_cd.image("tools"))
+        self.vm("stop", "--force")
+        self.nodes.ok("wait", "vm", "pc", "--for=stopped")
+        self.vm("set", "--cdrom", "tools")
+        self.nodes.ok("backup", "create", "pc", str(self.folder / "pc.qcow2"))
+        self.vm("set", "--eject")
+        self.nodes.ok("image", "delete", "tools")
+        code, _, said = run("ctl", "--connect", self.nodes[0].address, "backup", "restore", self.folder / "pc.qcow2",
+                            "twin")
+        self.assertEqual(code, 0, said)
+        self.assertIn("without its CD tools: there is no such image; without its device dongle: not free", said)
+        self.nodes.ok("wait", "vm", "twin")
 
 
 if __name__ == "__main__":

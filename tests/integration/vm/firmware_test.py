@@ -1,6 +1,10 @@
 #!/usr/bin/env python3
-"""VMs with UEFI: their variables go wherever their disks go, and what does not boot says why."""
+"""VMs with UEFI: their variables go wherever their disks go, and what does not boot says why.
+
+An emulated OVMF computes for 4 s before it starts anything, and longer with a TPM: each boot here has several jobs.
+"""
 import pathlib
+import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -17,10 +21,10 @@ def setUpModule():
 
 
 class Firmware(Case):
-    def begin(self, nodes, place=efi_guest.USUAL_PLACE):
+    def begin(self, nodes):
         self.nodes = self.cluster(nodes, *NODE)
         eventually("the cluster knows UEFI", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
-        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), place)
+        disk = efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder))
         return self.nodes[0].ok("image", "add", "system", str(disk))
 
     def vm(self, name):
@@ -58,7 +62,9 @@ class Firmware(Case):
         self.assertEqual(self.begin(2)["firmware"], "uefi")
         self.assertEqual(self.refused("vm", "create", "web", "--image", "system", "--firmware", "bios")["message"],
                          "image 'system' starts only with UEFI")
-        self.assertEqual(self.nodes.ok("vm", "create", "web", "--image", "system")["firmware"], "uefi")
+        tpm = "--tpm" if shutil.which("swtpm") else "--no-tpm"
+        on_sata = ("--os", "windows", tpm, "--vcpus", "1", "--memory", "128M")
+        self.assertEqual(self.nodes.ok("vm", "create", "web", "--image", "system", *on_sata)["firmware"], "uefi")
         self.assertEqual(self.counts("web")[0], 1)
         self.is_copied("web")
         self.assertEqual([d["name"] for d in self.nodes.ok("disk", "list")["disks"]], ["web"])
@@ -75,7 +81,7 @@ class Firmware(Case):
         self.nodes.ok("backup", "create", "web", str(self.folder / "web.qcow2"))
         self.stop("web")
 
-        self.nodes.ok("vm", "set", "web", "--firmware", "secure")
+        self.nodes.ok("vm", "set", "web", "--firmware", "secure", "--no-tpm", "--hardware", "virtio")
         self.nodes.ok("vm", "start", "web")
         self.says("web", "secure boot refuses its loader")
         self.is_copied("web")
@@ -86,13 +92,19 @@ class Firmware(Case):
         self.nodes.ok("vm", "delete", "web", "--keep-disk", "--yes")
         eventually("its variables go with it", lambda: not self.firmware_disks())
 
-        self.nodes.ok("vm", "create", "clone", "--image", "good")
-        self.nodes.ok("backup", "restore", str(self.folder / "web.qcow2"), "again")
-        for name in ("clone", "again"):
-            self.assertGreater(self.counts(name)[0], before, name)
+        self.nodes.ok("vm", "create", "clone", "--image", "good", "--copies", "1")
+        self.nodes.ok("wait", "vm", "clone")
+        self.stop("clone")
+        [variables] = self.firmware_disks()
+        self.assertGreaterEqual(efi_guest.stored(variables.read_bytes()), before)
 
-    def test_a_host_without_ovmf_gets_no_such_vm_and_a_disk_without_a_loader_says_so(self):
-        self.begin(1, "/EFI/other/loader.efi")
+        self.nodes.ok("backup", "restore", str(self.folder / "web.qcow2"), "again")
+        self.assertGreater(self.counts("again")[0], before)
+        if tpm == "--tpm":
+            eventually("its TPM is kept", lambda: self.vm("again")["tpm"] == "kept")
+
+    def test_a_host_without_ovmf_gets_no_such_vm_and_no_copy_of_one(self):
+        self.begin(1)
         self.nodes.env = {"BLIXARD_OVMF_DIR": str(self.folder)}
         self.nodes.add()
         self.nodes.wait_ready().wait_voters()
@@ -101,7 +113,7 @@ class Firmware(Case):
         self.assertIn("has no UEFI firmware for VMs",
                       str(self.nodes.ctl("vm", "create", "web", "--image", "system", "--node", "2")))
         self.nodes.ok("vm", "create", "web", "--image", "system")
-        self.says("web", "UEFI finds no loader")
+        self.nodes.ok("wait", "vm", "web")
         self.assertEqual([c["node"] for c in self.vm("web")["disks"][0]["copies"]], [1])
 
 

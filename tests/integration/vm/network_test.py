@@ -97,6 +97,13 @@ class Network(Case):
         eventually(f"{vm} reaches {whom}",
                    lambda: "1 packets received" in says(node, vm, f"ping -c 1 -W 5 {whom}"))
 
+    def moves_live(self, cluster, name, there):
+        cluster.ok("vm", "set", name, "--node", "any")
+        cluster.ok("vm", "move", name, "--to", str(there), "--live")
+        moved = eventually("the move ends", lambda: (vm := cluster.ok("vm", "show", name))["move"] is None
+                           and vm["last_move"], hosts.BOOT_SECONDS)
+        self.assertEqual((moved["outcome"], moved["reason"]), ("arrived", ""))
+
     def test_vms_reach_each_other_over_hosts_and_keep_their_addresses(self):
         self.serve(socketserver.ThreadingUDPServer((TEST, 53), Names))
         self.serve(http.server.ThreadingHTTPServer((TEST, 80), Visitors))
@@ -109,7 +116,7 @@ class Network(Case):
         self.assertIn("not encrypted: wg is not installed", shown[2]["network_reason"])
         ports = ("--publish", "8080:80", "--port", "8081:80")
         web = self.create(cluster, "web", "--node", "1", *ports)["address"]
-        db = self.create(cluster, "db", "--mac", "52:54:00:0a:0b:0c")["address"]
+        db = self.create(cluster, "db", "--node", "2", "--mac", "52:54:00:0a:0b:0c")["address"]
         other = self.create(cluster, "db", "--tenant", "shop", "--node", "3")["address"]
         self.assertEqual(len({web, db, other}), 3)
         for address in (web, db, other):
@@ -161,6 +168,13 @@ class Network(Case):
             self.lan_gives(mac, PREFIX + "99")
             eventually("it answers there", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"),
                        hosts.BOOT_SECONDS)
+
+        with self.subTest("after a live move, with MAC addresses that were chosen"):
+            for there in (1, 2):
+                self.moves_live(cluster, "db", there)
+                self.reaches(first, web, "db")
+            self.moves_live(cluster, "printer", 1)
+            eventually("it answers on the LAN", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"))
 
         with self.subTest("while the daemon is away, and when it is back"):
             home = cluster.ok("vm", "show", "db")["node"]

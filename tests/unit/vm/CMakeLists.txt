@@ -12,7 +12,7 @@ blixard_test(vm_move_test SOURCES move_test.cpp LINK blixard_vm)
 blixard_test(vm_warm_test SOURCES warm_test.cpp LINK blixard_vm)
 
 blixard_test(vm_uefi_test SOURCES uefi_test.cpp LINK blixard_vm)
-blixard_test(vm_screen_test SOURCES screen_test.cpp LINK blixard_vm)
+blixard_test(vm_viewers_test SOURCES screen_test.cpp LINK blixard_vm)
 
 blixard_test(vm_agent_test SOURCES agent_test.cpp health_test.cpp
   LINK blixard_vm nlohmann_json::nlohmann_json)
