@@ -176,7 +176,11 @@ void keeper::wait(const file& orders, const file& answer) {
     if (ready == 0 && is_source()) return;
     order told;
     if (ready <= 0 || call(__NR_read, orders.fd(), &told, sizeof told) <= 0) continue;
-    if (told.what == verb::release && is_source()) return;
+    if (told.what == verb::release && is_source()) {
+      // A restored snapshot would draw again what was drawn after it was taken.
+      if (told.its_version == version && told.unix_ms != 0) (void)reseed(told);
+      return;
+    }
     is_copy_ = true;
     const auto wrong = told.its_version != version ? failure{"another release has saved its memory"}
                        : told.what == verb::renew  ? renew(told)

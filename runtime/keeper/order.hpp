@@ -39,7 +39,7 @@ struct order {
   verb what = verb::release;
   std::uint32_t hold_ms = 0;
   std::uint32_t link_count = 0;
-  std::uint64_t unix_ms = 0;
+  std::uint64_t unix_ms = 0;  // 0: nor is there entropy
   std::array<std::uint8_t, 32> entropy{};
   std::array<char, 40> machine_id{};
   std::array<char, 40> instance_id{};  // as cloud-init will be told at the next boot

@@ -119,9 +119,9 @@ ssh_keys() {
 }
 
 later() {
-  for kind in $kinds; do make_key "$kind"; done
-  [ -z "$kinds" ] || tell_sshd
-  sync
+  sync # or a crash would bring back what its source had
+  for kind in $kinds; do make_key "$kind" || return; done
+  [ -z "$kinds" ] || { tell_sshd; sync; }
   # At its first boot cloud-init takes the copy for new, and would change the keys that clients know by then.
   marks=/var/lib/cloud/instances/$instance/sem
   [ -d /var/lib/cloud/instances ] && mkdir -p "$marks" && : >"$marks/config_ssh"

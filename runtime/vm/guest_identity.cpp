@@ -323,7 +323,10 @@ identity_step identity_step::prepare(ask_agent by, const guest_identity& source,
 }
 
 identity_step identity_step::release(ask_agent by, std::uint64_t now_ms) {
-  return identity_step{std::make_unique<ordering>(std::move(by), keeper::order{}, now_ms)};
+  const auto fresh = fresh_start::now();
+  keeper::order order{.what = keeper::verb::release, .unix_ms = fresh.unix_ms};
+  put(order.entropy, fresh.random);
+  return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
 }
 
 identity_step identity_step::renew(ask_agent by, const guest_identity& copy,

@@ -9,7 +9,7 @@ std::string of_guest_identity(const pb::Why& why) {
   switch (why.code()) {
     case pb::Why::COPIES_NEED_AGENT:
       return "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
-             "numbers and addresses";
+             "numbers and addresses (the default guest gets one by `blixard guest --agent`)";
     case pb::Why::AGENT_FORBIDS:
       return with("the guest's agent forbids a command that gives a copy its own identity");
     case pb::Why::COPIES_NEED_LINUX:

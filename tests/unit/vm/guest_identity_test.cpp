@@ -174,7 +174,7 @@ TEST_F(identity, nothing_is_held_where_the_agent_could_not_release_it) {
   appears_ms = UINT64_MAX;
   EXPECT_EQ(prepare(),
             "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
-            "numbers and addresses");
+            "numbers and addresses (the default guest gets one by `blixard guest --agent`)");
   EXPECT_THAT(commands, IsEmpty());
 }
 
@@ -222,6 +222,7 @@ TEST_F(identity, a_release_is_harmless_where_nothing_is_held_and_waits_for_a_gue
   EXPECT_EQ(release(), "");
   ASSERT_EQ(orders.size(), 1U);
   EXPECT_EQ(orders[0].what, keeper::verb::release);
+  EXPECT_NE(orders[0].entropy, keeper::order{}.entropy);
   refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
   EXPECT_EQ(release(), "");
   refuse("guest-file-open", errc::unavailable, "the guest does not run");
