@@ -25,8 +25,6 @@ constexpr std::uint32_t usual_command_ms = 3'600'000;
 constexpr std::uint32_t waits_at_node_ms = 2'000;
 constexpr std::uint32_t exec_answer_ms = 10'000;
 constexpr std::uint32_t exec_again_ms = 500;
-/// For a guest that is on its way up, and its agent. Its node stops saying so sooner, as a rule.
-constexpr std::uint32_t guest_comes_ms = 600'000;
 constexpr std::uint32_t guest_pause_max_ms = 250;
 
 constexpr std::array exec_args{arg_spec{.name = "NAME", .kind = completes::vm},
@@ -175,7 +173,7 @@ std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
 
 std::optional<task::step> guest_run::wait_for_guest(const error& refusal, task_clock now) {
   if (refusal.code != errc::invalid_state || refusal.retry_after_ms == 0) return std::nullopt;
-  if (!comes_) comes_ = deadline{now, std::min(order_.timeout_ms(), guest_comes_ms)};
+  if (!comes_) comes_ = deadline{now, comes_ms_};
   if (comes_->passed(now)) return std::nullopt;
   pause_ms_ = std::clamp(pause_ms_ + pause_ms_ / 4, guest_limits::ask_again_ms, guest_pause_max_ms);
   return task::step{.what = task::step::kind::wait,

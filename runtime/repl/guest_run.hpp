@@ -20,8 +20,12 @@ class guest_run {
   /// For so long no node may answer about a command that runs.
   static constexpr std::uint32_t patience_ms = 30'000;
 
+  /// For a guest that is on its way up, and its agent. Its node stops saying so sooner, as a rule.
+  static constexpr std::uint32_t guest_comes_ms = 600'000;
+
   /// `order`: with all but step and wait_ms.
-  explicit guest_run(pb::GuestExec order) : order_(std::move(order)) {}
+  explicit guest_run(pb::GuestExec order, std::uint32_t comes_ms = guest_comes_ms)
+      : order_(std::move(order)), comes_ms_(comes_ms) {}
 
   /// The next question, also after a wait.
   [[nodiscard]] task::step ask() const;
@@ -35,6 +39,7 @@ class guest_run {
   [[nodiscard]] std::optional<task::step> wait_for_guest(const error& refusal, task_clock now);
 
   pb::GuestExec order_;
+  std::uint32_t comes_ms_;
   std::optional<deadline> comes_;
   std::uint32_t pause_ms_ = 0;
   std::optional<deadline> patience_;  // nothing: its node has not answered yet

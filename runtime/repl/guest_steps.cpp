@@ -44,7 +44,7 @@ class guest_exec final : public procedure {
     const auto id =
         op.client.empty() ? random_bits() : hash_text(op.client + "/" + std::to_string(op.seq));
     order_->set_id(id | 1U);
-    run_.emplace(*order_);
+    run_.emplace(*order_, std::min(order_->timeout_ms(), guest_run::guest_comes_ms));
   }
 
   task::step start(task_clock /*now*/) override {

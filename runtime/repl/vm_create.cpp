@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "messages/vm_job.hpp"
 #include "messages/vm_next.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/repl/first_boot.hpp"
@@ -44,7 +45,8 @@ pb::VmSpec template_of(pb::Vm vm) {
   if (is_of_backup(out.image())) out.clear_image();
   out.clear_ports();
   out.clear_new_tpm();
-  out.clear_ttl_seconds();  // no VM goes by itself unasked
+  if (goes_on_exit(out)) out.mutable_restart()->clear_when();  // that came with it
+  out.clear_ttl_seconds();                                     // no VM goes by itself unasked
   out.clear_on_exit();
   out.clear_devices();
   out.clear_publish();

@@ -1,6 +1,8 @@
 #include "runtime/vm/part_guest.hpp"
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "messages/guest_limits.hpp"
@@ -27,6 +29,14 @@ tl::unexpected<error> too_many_errands(std::string why) {
 tl::unexpected<error> not_yet(error e) {
   e.retry_after_ms = guest_limits::ask_again_ms;
   return tl::unexpected(std::move(e));
+}
+
+/// Of the default guest that is known: scripts/guest leaves a file beside the kernel.
+bool is_made_without_agent(const launch_plan& plan) {
+  const auto flag = std::ranges::find(plan.argv, "-kernel");
+  if (plan.ready_text.empty() || plan.argv.end() - flag < 2) return false;
+  std::error_code unknown;
+  return !std::filesystem::exists(std::filesystem::path{flag[1]}.parent_path() / "agent", unknown);
 }
 
 tl::expected<void, error> check_order(const pb::GuestExec& order) {
@@ -171,8 +181,8 @@ void guest_errands::tell(run& one) {
 }
 
 bool guest_errands::agent_may_come() const {
-  const auto takes_ms = vm_.plan.ready_text.empty() ? agent_comes_ms : default_agent_comes_ms;
-  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + takes_ms;
+  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_comes_ms &&
+         !is_made_without_agent(vm_.plan);
 }
 
 void guest_errands::settle() {

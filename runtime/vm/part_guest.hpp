@@ -30,10 +30,8 @@ class guest_errands final : public vm_part {
   static constexpr std::size_t ids_max = 256;
   static constexpr std::uint64_t kept_ms = 30'000;
   static constexpr std::uint64_t wait_max_ms = 5'000;
-  /// For so long after it began to run, a guest without an agent may still be starting one. The
-  /// default guest counts as running only when it has booted.
+  /// For so long after it began to run, a guest without an agent may still be starting one.
   static constexpr std::uint64_t agent_comes_ms = 120'000;
-  static constexpr std::uint64_t default_agent_comes_ms = 10'000;
 
   /// `ask`: the guest's agent, whenever the VM runs in QEMU.
   guest_errands(vm_common& vm, ask_agent ask, vm_job& job)

@@ -13,7 +13,7 @@ from api import Api  # noqa: E402
 from harness import PATIENCE, Case, eventually, main, run  # noqa: E402
 
 GOES = ("--on-exit", "delete")
-BOOT_SECONDS = 400
+AGENT_SECONDS, BOOT_SECONDS = 120, 400
 NOT_FOUND, CONFLICT = 3, 6
 
 
@@ -92,13 +92,22 @@ class Processes(Jobs):
 
 @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "QEMU is not installed")
 class Guests(Jobs):
+    def first_command(self, *words):
+        """`vm exec`; again only where a crowded machine has taken longer to boot than an agent is waited for."""
+        done = self.typed("vm", "exec", *words)
+        while "no agent runs" in done[2] and AGENT_SECONDS <= time.monotonic() - self.begun < BOOT_SECONDS:
+            done = self.typed("vm", "exec", *words)
+        return done
+
     def test_a_command_waits_for_the_guest_and_its_end_is_that_of_the_job(self):
         guest = (*writing_guest.with_agent(), "--memory", "128M", "--disk", "16M")
         self.begin(1, "--backend", "qemu")
+        self.begun = time.monotonic()
         for name in ("told", "alone"):
             self.nodes.ok("vm", "create", name, *guest, "--ttl", "1h", *GOES)
-        self.assertEqual(self.typed("vm", "exec", "told", "--last", "--", "sh", "-c", "echo 2 failed; exit 9"),
+        self.assertEqual(self.first_command("told", "--last", "--", "sh", "-c", "echo 2 failed; exit 9"),
                          (9, "2 failed\n", ""))
+        self.assertEqual(self.first_command("alone", "true")[0], 0)
         self.assertEqual(self.typed("wait", "job", "told")[:2], (9, "2 failed\n"))
 
         # Whether the end of this command is heard depends on how soon the guest is off.
