@@ -78,6 +78,16 @@ bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb:
             "install the package ovmf there, and restart Blixard");
 }
 
+/// It stays on its node, and is not placed anew when it starts.
+bool can_get_tpm(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
+  const auto node = w.vms_and_nodes.node(node_id{vm.node()});
+  if (!node || node->qemu().swtpm()) return true;
+  return no(
+      answer, errc::unplaceable,
+      "node " + std::to_string(node->id()) + " " + words::say(make_reason(reason::LACKS_SWTPM)),
+      "install the package swtpm there, and restart Blixard");
+}
+
 }  // namespace
 
 bool wants_firmware_disk(const pb::VmSpec& spec) noexcept { return is_uefi(spec) || spec.tpm(); }
@@ -168,6 +178,7 @@ bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& o
   if (request.reset_variables() && !is_uefi(spec))
     return no(answer, errc::invalid_state,
               "VM " + quote(spec.name()) + " has a BIOS, and so no UEFI variables");
+  if (spec.tpm() && !old.spec().tpm() && !can_get_tpm(w, old, answer)) return false;
   const bool gets_disk = wants_firmware_disk(spec) && firmware_disk_of(old) == nullptr;
   if (!request.renew_keys() && !request.reset_variables() && !gets_disk &&
       firmware_name(spec) == firmware_name(old.spec()))

@@ -50,6 +50,16 @@ TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_copies_go_only_where_swtpm_is) {
   for (const auto& copy : firmware_disk_of(pc)->copies()) EXPECT_EQ(copy.node(), 2U);
 }
 
+TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
+  create("disk_bytes: 1048576 placement { node: 1 }");
+  says("");
+  stop();
+  const std::string tpm =
+      "spec { tpm: true } fields: " + std::to_string(pb::VmSpec::kTpmFieldNumber);
+  EXPECT_EQ(set(tpm).message(), "node 1 lacks swtpm, which a TPM needs");
+  EXPECT_FALSE(f.vm("pc").spec().tpm());
+}
+
 TEST_F(tpm_cluster, a_new_tpm_is_asked_for_while_it_is_stopped_and_made_once) {
   create("tpm: true");
   says("");
