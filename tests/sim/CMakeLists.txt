@@ -7,6 +7,7 @@ if(BLIXARD_TOGETHER)
     "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
     "driver_jobs.cpp driver_suspends.cpp driver_tasks.cpp failover.cpp task_model.cpp"
     "driver_policies.cpp policy_model.cpp"
+    "driver_hardware.cpp hardware_model.cpp"
     "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
     "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
 endif()
@@ -82,7 +83,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       retry_without_session skip_after_install reorder_applied lease_without_margin
       lease_without_quorum everybody_votes removal_told_by_one lease_from_arrival empty_disk_votes removed_id_is_new disk_binds_nobody lost_disk_comes_back moved_peer_unheard
       absent_know_all task_begun_twice image_without_task drain_ends_early drain_without_bound drain_asks_once
-      placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files
+      placed_by_id room_given_twice trash_keeps_nothing trash_outlives_files gone_too_early
       ${founding_bugs} ${rights_bugs} ${policy_bugs} ${memory_bugs} ${job_bugs})
     string(REGEX MATCH "^([a-z_]+)(:([0-9]+))?$" all ${bug})
     set(name ${CMAKE_MATCH_1})
@@ -107,6 +108,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
       set(more --fault suspends=0.4)  # nor suspended VMs
     elseif(name IN_LIST job_bugs)
       set(more --fault jobs=0.1)  # nor jobs
+    elseif(name STREQUAL gone_too_early)
+      set(more --fault hardware=0.3)  # nor devices
     elseif(name STREQUAL vote_by_one_side)
       set(more --fault membership=0.06 --fault split_change=0.9)  # nor are joint configurations cut
     elseif(name STREQUAL absent_know_all)

@@ -73,6 +73,7 @@ void driver::tick() {
   renew_lease();
   run_vms();
   look_after_vms();
+  work_on_hardware();
   work_on_policies();
   work_on_suspends();
   work_on_jobs();

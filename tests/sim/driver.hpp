@@ -214,6 +214,13 @@ class driver final : private consensus::surroundings,
   void look_after_job(const pb::Vm& vm);
   void judge_job(const entry& e);
 
+  // driver_hardware.cpp
+  [[nodiscard]] std::shared_ptr<const pb::Node> offered() const;
+  void work_on_hardware();
+  void own_pc(const std::string& name);
+  void look_after_pc(const pb::Vm& vm);
+  [[nodiscard]] bool starts_pc(const pb::Vm& vm);
+
   // driver_tasks.cpp
   struct task_work;
   void work_on_tasks();

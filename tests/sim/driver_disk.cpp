@@ -72,8 +72,8 @@ void driver::recover() {
     config.reads = raft::read_mode::safe;
   const auto applied = machine.applied_index();
   consensus::replica::listener& told = *this;
-  state_ = std::make_unique<consensus::replica>(told, std::move(machine), described(where_),
-                                                registration_pace);
+  state_ =
+      std::make_unique<consensus::replica>(told, std::move(machine), offered(), registration_pace);
   consensus::duties::listener& asked = *this;
   duties_ = std::make_unique<consensus::duties>(asked, *state_, copy_patience_ms);
   if (const auto ok = raft::check_start(config, disk, applied); !ok)

@@ -7,6 +7,7 @@
 #include "runtime/consensus/place_command.hpp"
 #include "runtime/storage/packing.hpp"
 #include "tests/sim/driver.hpp"
+#include "tests/sim/hardware_model.hpp"
 
 namespace blixard::sim {
 namespace {
@@ -97,6 +98,8 @@ void driver::entry_applied(const entry& e) {
   if (where_.witness) return;
   world_.applied(where_, e, *state_->result().answer, machine());
   checks_.applied(where_.id, e.index, machine().digest());
+  if (common_.hardware_checks && where_.generation == 0)
+    common_.hardware_checks->applied(e, machine());
   hear_of_tasks(e);
   judge_job(e);
 }

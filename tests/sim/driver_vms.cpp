@@ -11,6 +11,7 @@
 #include "runtime/state/vm_files.hpp"
 #include "tests/sim/driver.hpp"
 #include "tests/sim/failure.hpp"
+#include "tests/sim/hardware_model.hpp"
 #include "tests/sim/policy_model.hpp"
 
 namespace blixard::sim {
@@ -59,6 +60,7 @@ void driver::tell(const pb::Command& c) { send_own(slice::copy_of(c.SerializeAsS
 /// Whether the VM can start: a disk that was used has to be here, and is never made anew.
 bool driver::open_disk(std::uint64_t id) {
   const auto vm = machine().vm(vm_id{id});
+  if (is_pc(*vm)) return starts_pc(*vm);
   if (vm->disks().empty()) return common_.tasks == 0 || !is_leaving(*vm);
   if (vm->desired() != pb::DESIRED_RUNNING) return false;
   if (vm->spec().name() == roamer_name) return !is_leaving(*vm);
@@ -85,6 +87,7 @@ void driver::look_after_vms() {
   all.set_node(where_.id.value());
   const bool has_lease = now_ns() < where_.lease_end;
   for (const auto& vm : machine().vms_on(where_.id)) {
+    if (is_pc(*vm)) continue;
     if (vm->disks().empty()) {
       if (common_.tasks != 0) report_without_disk(*vm, where_, all);
       continue;

@@ -164,6 +164,7 @@ void world::strike(fault f) {
     case fault::chunk_stop:
     case fault::witnesses:
     case fault::returned_to:
+    case fault::hardware:
     case fault::rights:
     case fault::policies:
     case fault::tasks:

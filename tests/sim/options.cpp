@@ -64,7 +64,8 @@ constexpr std::array<dial, fault_count> dials{{{"loss", 20'000},
                                                {"tasks", 0},
                                                {"policies", 0},
                                                {"suspends", 0},
-                                               {"jobs", 0}}};
+                                               {"jobs", 0},
+                                               {"hardware", 0}}};
 
 constexpr std::array<std::string_view, mutant_count> mutants{
     "none",
@@ -77,6 +78,7 @@ constexpr std::array<std::string_view, mutant_count> mutants{
     "task_begun_twice",
     "image_without_task",
     "memory_used_twice",
+    "gone_too_early",
 };
 
 constexpr std::array<std::string_view, bug_count> bugs{
@@ -274,7 +276,10 @@ std::array<ppm, fault_count> draw_dials(const options& o) {
     const auto at = static_cast<std::size_t>(fault::suspends);
     out[at] = o.fixed[at].value_or(o.seed / 16 % 2 == 0 ? 400'000 : 20'000);
   }
-  if (o.seed % 16 == 2) {
+  if (o.seed % 64 == 2 && planted_in(o).empty()) {  // other bugs are found as soon as without it
+    const auto at = static_cast<std::size_t>(fault::hardware);
+    out[at] = o.fixed[at].value_or(300'000);
+  } else if (o.seed % 16 == 2) {
     const auto at = static_cast<std::size_t>(fault::jobs);
     out[at] = o.fixed[at].value_or(30'000);
   }

@@ -75,8 +75,9 @@ enum class fault : std::uint8_t {
   policies,     // VMs are backed up each night, and a run fails (chance per run)
   suspends,     // the owner of a VM suspends, resumes, stops or starts it (chance per 10 ticks)
   jobs,         // the owner of a job changes when it goes (chance per 10 ticks of each node)
+  hardware,     // the owner of VMs with UEFI, a TPM or devices meddles (chance per VM and 5 ticks)
 };
-inline constexpr std::size_t fault_count = 53;
+inline constexpr std::size_t fault_count = 54;
 [[nodiscard]] std::string_view to_string(fault f) noexcept;
 
 /// Bugs planted in the simulation's own driver: in how clients repeat a command, and a node asks to
@@ -92,8 +93,9 @@ enum class mutant : std::uint8_t {
   task_begun_twice,       // the beginning of a task loses its operation id
   image_without_task,     // a node adds an image, whatever has become of its task
   memory_used_twice,      // the file of a memory stays when its guest goes on
+  gone_too_early,         // a node says that a VM is gone whose QEMU still has its devices
 };
-inline constexpr std::size_t mutant_count = 10;
+inline constexpr std::size_t mutant_count = 11;
 /// The names of all bugs that this program can plant.
 [[nodiscard]] std::vector<std::string_view> plantable();
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <utility>
 
 #include "messages/entry.hpp"
@@ -136,6 +137,8 @@ struct site {
   std::map<std::uint64_t, std::uint64_t> orphans;  // VMs of a lost data directory, and until when
   std::uint64_t page = 1;                          // names the lease page of this data directory
   std::uint64_t starts = 0;                        // of the process
+  /// The VM that has opened each of its devices last (driver_hardware.cpp).
+  std::map<std::string, std::uint64_t> device_users;
   /// Of the VM that is suspended and resumed (driver_suspends.cpp).
   struct saved_memory {
     run of;
@@ -221,6 +224,9 @@ struct settings {
   std::shared_ptr<class policy_model> policy_checks;  // null: this seed has no policies
   ppm suspends = 0;                                   // driver_suspends.cpp
   ppm jobs = 0;                                       // driver_jobs.cpp
+
+  ppm hardware = 0;                                       // driver_hardware.cpp
+  std::shared_ptr<class hardware_model> hardware_checks;  // null: this seed has none
 };
 
 enum class turn : std::uint8_t { disk, machine, filer, loader };

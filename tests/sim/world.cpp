@@ -6,6 +6,7 @@
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/net/handshake.hpp"
+#include "tests/sim/hardware_model.hpp"
 #include "tests/sim/policy_model.hpp"
 #include "tests/sim/task_model.hpp"
 
@@ -70,6 +71,10 @@ void world::settle_parameters() {
   // The models of rights and of tasks know nothing of policies.
   if (settings_.policies != 0 && settings_.tasks == 0 && !settings_.rights)
     settings_.policy_checks = std::make_shared<policy_model>();
+  // Nor do they know of CDs.
+  settings_.hardware = dial(fault::hardware);
+  if (settings_.hardware != 0 && settings_.tasks == 0 && !settings_.rights)
+    settings_.hardware_checks = std::make_shared<hardware_model>();
   settings_.suspends = dial(fault::suspends);
   settings_.jobs = dial(fault::jobs);
   settings_.adaptive_window = options_.seed % 2 == 0;
