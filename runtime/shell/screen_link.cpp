@@ -1,6 +1,7 @@
 #include "runtime/shell/screen_link.hpp"
 
 #include <algorithm>
+#include <cstddef>
 #include <utility>
 
 #include "messages/cluster.pb.h"
@@ -15,6 +16,8 @@ namespace {
 constexpr std::uint32_t screen_news_ms = 3000;    // that one question waits for news
 constexpr std::uint32_t screen_answer_ms = 8000;  // that it may take in all
 constexpr std::uint64_t screen_again_ms = 200;    // after a setback
+/// In one request: hundreds of keys. All viewers of a node together stay below one whole piece.
+constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
 
 bool may_pass(errc code) {
   return code == errc::timeout || code == errc::connection_lost || code == errc::unavailable ||
@@ -56,7 +59,7 @@ void screen_link::go_on(std::uint64_t now_ms, bool has_room) {
     auto call = vm_;
     call.set_step(pb::ScreenCall::WRITE);
     call.set_offset(writing_.offset);
-    call.set_data(input_.substr(0, screen_piece_bytes));
+    call.set_data(input_.substr(0, screen_input_bytes));
     ask(writing_, call);
   }
 }

@@ -8,7 +8,7 @@ blixard_library(vm
     devices.cpp part_devices.cpp qemu_devices.cpp
     agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp
     job_end.cpp part_job.cpp
-    part_screen.cpp screen_pictures.cpp screen_viewers.cpp
+    part_screen.cpp screen_budget.cpp screen_pictures.cpp screen_viewers.cpp
     memory_channel.cpp move_question.cpp part_arrival.cpp part_departure.cpp
     part_windows.cpp tpm.cpp windows.cpp
     memory_split.cpp part_memory_snapshot.cpp part_warm.cpp
@@ -18,7 +18,7 @@ blixard_library(vm
     "guest_figures.cpp part_figures.cpp part_suspension.cpp qemu_offer.cpp"
     "agent_work.cpp health.cpp part_guest.cpp part_health.cpp port_check.cpp"
     "job_end.cpp part_job.cpp"
-    "part_screen.cpp screen_pictures.cpp screen_viewers.cpp"
+    "part_screen.cpp screen_budget.cpp screen_pictures.cpp screen_viewers.cpp"
     "agent.cpp firmware.cpp host_stop.cpp image.cpp last_run.cpp vm_record.cpp"
     "host.cpp launch.cpp lifecycle.cpp seed.cpp"
     "devices.cpp part_devices.cpp qemu_devices.cpp"

@@ -8,11 +8,11 @@
 
 namespace blixard::vm {
 
-vm_screen::vm_screen(vm_common& vm, qemu_line& qemu)
+vm_screen::vm_screen(vm_common& vm, qemu_line& qemu, screen_budget& budget)
     : vm_part(vm),
       qemu_(qemu),
-      viewers_([this] { return connect(); }),
-      pictures_(vm.directory, qemu.executor()) {}
+      viewers_(budget, [this] { return connect(); }),
+      pictures_(budget, vm.directory, qemu.executor()) {}
 
 void vm_screen::take(guest_request request) {
   const auto& call = request.query.screen();

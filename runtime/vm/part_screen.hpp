@@ -10,6 +10,7 @@
 
 #include "runtime/vm/guest_request.hpp"
 #include "runtime/vm/part_qemu.hpp"
+#include "runtime/vm/screen_budget.hpp"
 #include "runtime/vm/screen_pictures.hpp"
 #include "runtime/vm/screen_viewers.hpp"
 
@@ -17,7 +18,7 @@ namespace blixard::vm {
 
 class vm_screen final : public vm_part {
  public:
-  vm_screen(vm_common& vm, qemu_line& qemu);
+  vm_screen(vm_common& vm, qemu_line& qemu, screen_budget& budget);
 
   /// @pre its query has `screen`
   void take(guest_request request);

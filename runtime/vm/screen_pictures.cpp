@@ -6,7 +6,6 @@
 
 #include <algorithm>
 
-#include "messages/vm_screen.hpp"
 #include "runtime/base/entropy.hpp"
 #include "runtime/base/system.hpp"
 
@@ -19,14 +18,18 @@ void screen_pictures::take(const pb::ScreenCall& call, screen_answer done, std::
       return done(tl::unexpected(
           make_error(errc::conflict, "the node does not have that picture any more", "try again")));
     kept->kept_until_ms = now_ms + kept_ms;
-    return done(piece_of(*kept, call.offset()));
+    budget_.has_arrived(call.id(), call.offset());
+    return done(piece_of(*kept, call.offset(), now_ms));
   }
   if (waiting_.size() >= waiting_max)
     return done(tl::unexpected(error{.code = errc::overloaded,
                                      .message = "too many wait for a picture of this screen",
                                      .hint = "try again",
                                      .retry_after_ms = pause_ms}));
-  waiting_.push_back(std::move(done));
+  auto place = budget_.admit_picture(now_ms);
+  if (!place) return done(tl::unexpected(std::move(place.error())));
+  waiting_.emplace_back(
+      [held = std::move(*place), tell = std::move(done)](auto got) { tell(std::move(got)); });
   work(now_ms);
 }
 
@@ -64,9 +67,13 @@ tl::expected<screen_pictures::picture, error> screen_pictures::open_dump() const
 
 void screen_pictures::hand_out(tl::expected<picture, error> made, std::uint64_t now_ms) {
   not_before_ms_ = now_ms + pause_ms;
-  const auto first = made.and_then([](const picture& p) { return piece_of(p, 0); });
-  for (const auto& done : std::exchange(served_, {})) done(first);
-  if (!made || made->bytes <= screen_piece_bytes) return;
+  bool has_more = false;
+  for (const auto& done : std::exchange(served_, {})) {
+    auto first = made.and_then([&](const picture& p) { return piece_of(p, 0, now_ms); });
+    has_more = has_more || (first && first->data().size() < first->bytes());
+    done(std::move(first));
+  }
+  if (!has_more) return;
   if (kept_.size() >= kept_max)
     kept_.erase(std::ranges::min_element(kept_, {}, &picture::kept_until_ms));
   made->kept_until_ms = now_ms + kept_ms;
@@ -74,10 +81,11 @@ void screen_pictures::hand_out(tl::expected<picture, error> made, std::uint64_t 
 }
 
 tl::expected<pb::ScreenPiece, error> screen_pictures::piece_of(const picture& p,
-                                                               std::uint64_t offset) {
+                                                               std::uint64_t offset,
+                                                               std::uint64_t now_ms) {
   if (offset >= p.bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "the picture ends before that"));
-  std::string data(std::min<std::uint64_t>(screen_piece_bytes, p.bytes - offset), '\0');
+  std::string data(budget_.take(p.id, offset, p.bytes - offset, now_ms), '\0');
   if (::pread(p.file.get(), data.data(), data.size(), static_cast<off_t>(offset)) !=
       static_cast<ssize_t>(data.size()))
     return tl::unexpected(system_error("cannot read the picture that QEMU has made"));

@@ -16,6 +16,7 @@
 
 #include "messages/unique_fd.hpp"
 #include "runtime/guard/machine_shape.hpp"
+#include "runtime/vm/screen_budget.hpp"
 #include "runtime/vm/screen_viewers.hpp"
 
 namespace blixard::vm {
@@ -30,8 +31,8 @@ class screen_pictures {
   static constexpr const char* file_name = "screen.png";
 
   /// `directory`: that one. `execute` calls its handlers while this is there.
-  screen_pictures(std::string directory, qmp_execute execute)
-      : directory_(std::move(directory)), execute_(std::move(execute)) {}
+  screen_pictures(screen_budget& budget, std::string directory, qmp_execute execute)
+      : budget_(budget), directory_(std::move(directory)), execute_(std::move(execute)) {}
 
   /// Errors: overloaded, conflict (that picture is not kept any more), those of QEMU.
   void take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms);
@@ -52,9 +53,11 @@ class screen_pictures {
 
   [[nodiscard]] tl::expected<picture, error> open_dump() const;
   void hand_out(tl::expected<picture, error> made, std::uint64_t now_ms);
-  [[nodiscard]] static tl::expected<pb::ScreenPiece, error> piece_of(const picture& p,
-                                                                     std::uint64_t offset);
+  [[nodiscard]] tl::expected<pb::ScreenPiece, error> piece_of(const picture& p,
+                                                              std::uint64_t offset,
+                                                              std::uint64_t now_ms);
 
+  screen_budget& budget_;
   const std::string directory_;
   const qmp_execute execute_;
   std::vector<screen_answer> waiting_;                // for the next dump

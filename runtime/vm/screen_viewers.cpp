@@ -61,10 +61,13 @@ tl::expected<pb::ScreenPiece, error> screen_viewers::open(std::uint64_t id, std:
                                   .retry_after_ms = yields_after_ms});
     viewers_.erase(idle);
   }
+  auto place = budget_.admit_viewer();
+  if (!place) return tl::unexpected(std::move(place.error()));
   auto socket = connect_();
   if (!socket) return tl::unexpected(std::move(socket.error()));
   auto& added = viewers_.emplace_back();
   added.id = id;
+  added.place = std::move(*place);
   added.socket = std::move(*socket);
   added.heard_ms = now_ms;
   return pb::ScreenPiece{};
@@ -84,11 +87,10 @@ tl::expected<pb::ScreenPiece, error> screen_viewers::write(viewer& v, const pb::
 
 void screen_viewers::read(viewer& v, const pb::ScreenCall& call, screen_answer done,
                           std::uint64_t now_ms) {
-  if (call.offset() == v.piece_offset + v.piece.size()) {
-    v.piece_offset = call.offset();
-    v.piece.clear();
-  }
-  if (call.offset() != v.piece_offset) return done(out_of_step());
+  if (call.offset() < v.held_offset || call.offset() > v.sent_offset) return done(out_of_step());
+  budget_.has_arrived(v.id, call.offset());
+  v.held.erase(0, call.offset() - v.held_offset);
+  v.held_offset = call.offset();
   // Who has waited until now has lost the connection, or patience.
   if (const auto before = std::exchange(v.waits, std::move(done))) before(pb::ScreenPiece{});
   v.waits_until_ms = now_ms + std::min<std::uint64_t>(call.wait_ms(), wait_max_ms);
@@ -96,18 +98,19 @@ void screen_viewers::read(viewer& v, const pb::ScreenCall& call, screen_answer d
 
 bool screen_viewers::serve(viewer& v, std::uint64_t now_ms) {
   if (!v.waits) return now_ms < v.heard_ms + gone_after_ms;
-  if (v.piece.empty()) {
-    v.piece.resize(screen_piece_bytes);
-    const auto n = ::recv(v.socket.get(), v.piece.data(), v.piece.size(), MSG_DONTWAIT);
+  if (v.held.empty()) {
+    v.held.resize(screen_piece_bytes);
+    const auto n = ::recv(v.socket.get(), v.held.data(), v.held.size(), MSG_DONTWAIT);
     if (n == 0 || (n < 0 && !would_block())) {
       dismiss(v);
       return false;
     }
-    v.piece.resize(n < 0 ? 0 : static_cast<std::size_t>(n));
+    v.held.resize(n < 0 ? 0 : static_cast<std::size_t>(n));
   }
-  if (v.piece.empty() && now_ms < v.waits_until_ms) return true;
+  if (v.held.empty() && now_ms < v.waits_until_ms) return true;
   pb::ScreenPiece next;
-  next.set_data(v.piece);
+  next.set_data(v.held.substr(0, budget_.take(v.id, v.held_offset, v.held.size(), now_ms)));
+  v.sent_offset = std::max(v.sent_offset, v.held_offset + next.data().size());
   v.heard_ms = now_ms;
   std::exchange(v.waits, {})(std::move(next));
   return true;

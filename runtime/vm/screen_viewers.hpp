@@ -21,6 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/screens.pb.h"
 #include "messages/unique_fd.hpp"
+#include "runtime/vm/screen_budget.hpp"
 
 namespace blixard::vm {
 
@@ -38,7 +39,8 @@ class screen_viewers {
 
   /// A new connection to QEMU that does not block.
   using connect_fn = std::function<tl::expected<unique_fd, error>()>;
-  explicit screen_viewers(connect_fn connect) : connect_(std::move(connect)) {}
+  screen_viewers(screen_budget& budget, connect_fn connect)
+      : budget_(budget), connect_(std::move(connect)) {}
 
   /// Any step but PICTURE. Errors: overloaded (too many), conflict (that viewer is not here, or not
   /// any more), invalid_argument (an offset that does not follow), those of `connect`.
@@ -52,9 +54,11 @@ class screen_viewers {
  private:
   struct viewer {
     std::uint64_t id = 0;
+    screen_budget::place place;
     unique_fd socket;
-    std::string piece;  // read, and not known to have arrived
-    std::uint64_t piece_offset = 0;
+    std::string held;  // read from QEMU, and not known to have arrived
+    std::uint64_t held_offset = 0;
+    std::uint64_t sent_offset = 0;  // it cannot have more
     std::uint64_t written_bytes = 0;
     screen_answer waits;  // empty: nobody does
     std::uint64_t waits_until_ms = 0;
@@ -64,11 +68,12 @@ class screen_viewers {
   [[nodiscard]] tl::expected<pb::ScreenPiece, error> open(std::uint64_t id, std::uint64_t now_ms);
   [[nodiscard]] static tl::expected<pb::ScreenPiece, error> write(viewer& v,
                                                                   const pb::ScreenCall& call);
-  static void read(viewer& v, const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms);
+  void read(viewer& v, const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms);
   /// False: it is over, and who waited has heard so.
-  [[nodiscard]] static bool serve(viewer& v, std::uint64_t now_ms);
+  [[nodiscard]] bool serve(viewer& v, std::uint64_t now_ms);
   static void dismiss(viewer& v);
 
+  screen_budget& budget_;
   const connect_fn connect_;
   std::list<viewer> viewers_;
 };

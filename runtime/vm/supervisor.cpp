@@ -22,6 +22,7 @@
 #include "runtime/base/clocks.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/console.hpp"
+#include "runtime/vm/screen_budget.hpp"
 #include "runtime/vm/vm_entry.hpp"
 
 namespace blixard::vm {
@@ -112,6 +113,7 @@ class supervisor::impl final : public vm_environment {
   std::map<std::uint64_t, std::thread> claims_;  // by VM; the loop's thread only
   std::atomic<bool> stopping_{false};            // set by stop(), read by the loop after a wake-up
   std::optional<lease_page> lease_;
+  screen_budget screens_;                                       // of all entries
   std::map<std::uint64_t, std::unique_ptr<vm_entry>> entries_;  // the loop's thread only
   std::map<std::uint64_t, std::uint32_t> priorities_;  // of those, as far as the cluster has said
   struct coming_vm {
@@ -160,7 +162,7 @@ tl::expected<void, error> supervisor::impl::adopt_all() {
     // Where nothing lives there is nothing to do before the VM is wanted.
     if (take_lock(item.path().string() + "/" + name_of::lock)) continue;
     store_.hold(vm_id{*id}, nullptr);
-    auto entry = std::make_unique<vm_entry>(*this, *id, store_.directory_of(vm_id{*id}));
+    auto entry = std::make_unique<vm_entry>(*this, screens_, *id, store_.directory_of(vm_id{*id}));
     auto& e = *entries_.emplace(*id, std::move(entry)).first->second;
     e.adopt(monotonic_ms());
   }
@@ -268,7 +270,7 @@ void supervisor::impl::set_desired(std::shared_ptr<const pb::Vm> vm, copies::nod
   auto& entry = entries_[id];
   // One that is gone but not swept yet makes room for a new one.
   if (!entry || entry->is_gone())
-    entry = std::make_unique<vm_entry>(*this, id, store_.directory_of(vm_id{id}));
+    entry = std::make_unique<vm_entry>(*this, screens_, id, store_.directory_of(vm_id{id}));
   entry->set_desired(std::move(vm), std::move(where), now_ms);
 }
 
@@ -298,7 +300,7 @@ void supervisor::impl::take_question(const memory_question& asked, std::uint64_t
   if (!allowed) return no(allowed.error());
   sweep();
   if (!entries_.contains(id) && question->what == move_question::kind::offer)
-    entries_[id] = std::make_unique<vm_entry>(*this, id, store_.directory_of(vm_id{id}));
+    entries_[id] = std::make_unique<vm_entry>(*this, screens_, id, store_.directory_of(vm_id{id}));
   const auto entry = entries_.find(id);
   if (entry == entries_.end()) return no(make_error(errc::not_found, "it has no such memory"));
   if (!entry->second->is_only_expected())

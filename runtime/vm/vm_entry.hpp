@@ -36,8 +36,9 @@ namespace blixard::vm {
 
 class vm_entry {
  public:
-  vm_entry(vm_environment& environment, std::uint64_t id, std::string directory)
-      : vm_(environment, id, std::move(directory)) {}
+  vm_entry(vm_environment& environment, screen_budget& screens, std::uint64_t id,
+           std::string directory)
+      : vm_(environment, id, std::move(directory)), screen_(vm_, qemu_, screens) {}
   ~vm_entry();
   vm_entry(const vm_entry&) = delete;
   vm_entry& operator=(const vm_entry&) = delete;
@@ -135,7 +136,7 @@ class vm_entry {
   vm_health health_{vm_, asking(), agent_.channel()};
   vm_job job_{vm_};
   guest_errands errands_{vm_, asking(), job_};
-  vm_screen screen_{vm_, qemu_};
+  vm_screen screen_;
   vm_reports reports_{vm_, suspension_, job_};  // last: of what the others have done
 
   std::uint64_t crashes_seen_ = 0;

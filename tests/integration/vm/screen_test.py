@@ -11,14 +11,15 @@ import zlib
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/integration/lib"), str(ROOT / "tests/integration/page")]
 import painting_disk  # noqa: E402
-from api import Api, Console, trusting  # noqa: E402
+from api import Api, trusting  # noqa: E402
 from browser import CONTROL, ENTER, ESCAPE, Browser  # noqa: E402
 from certificates import Certificates  # noqa: E402
 from harness import Case, Cluster, eventually, main, run  # noqa: E402
 from painting_disk import BLUE, GREEN, RED, SIZE, key_of  # noqa: E402
+from vnc import Viewer  # noqa: E402
 
 BOOT_SECONDS = 120  # emulated, on a machine that does other things too
-VIEWERS_MAX = 8
+VIEWERS_MAX, VIEWERS_OF_A_NODE = 8, 32
 # Says what it has found, and leaves as soon as it has sent a key.
 VIEWER = f"""#!{sys.executable}
 import os, socket, struct, sys
@@ -54,53 +55,12 @@ def painted(png):
     return key_of(*zlib.decompress(chunks[b"IDAT"])[1:4])
 
 
-class Viewer(Console):
-    """As much of VNC (RFC 6143) as a test needs, over the API's WebSocket."""
-
-    path = "vm/screen"
-
-    def read(self, count):
-        while len(self.shown) < count:
-            kind, data = self.frame()
-            assert kind != self.CLOSE, data
-        got, self.shown = self.shown[:count], self.shown[count:]
-        return got
-
-    def greet(self):
-        """It asks to be alone, which must not end the others."""
-        assert self.read(12) == b"RFB 003.008\n"
-        for says, hears in ((b"RFB 003.008\n", b"\1\1"), (b"\1", bytes(4))):  # no password
-            self.send(says)
-            assert self.read(len(hears)) == hears
-        self.send(b"\0")
-        self.read(int.from_bytes(self.read(24)[20:], "big"))
-        self.send(struct.pack("!BxHii", 2, 2, 0, -223))  # raw pixels, and changes of size
-        return self
-
-    def press(self, key):
-        self.send(b"".join(struct.pack("!BBxxI", 4, down, ord(key)) for down in (1, 0)))
-
-    def painted(self):
-        """The key that has painted the corner, if the next update has the whole screen."""
-        self.send(struct.pack("!BBHHHH", 3, 0, 0, 0, *SIZE))
-        key, pixels = None, 0
-        for _ in range(struct.unpack("!xxH", self.read(4))[0]):
-            x, y, width, height, encoding = struct.unpack("!HHHHi", self.read(12))
-            data = self.read(width * height * 4 if encoding == 0 else 0)
-            pixels += len(data) // 4
-            key = key_of(*data[2::-1]) if data and x == y == 0 else key
-        return key if pixels == SIZE[0] * SIZE[1] else None
-
-    def farewell(self):
-        data = self.next(self.CLOSE)
-        return int.from_bytes(data[:2], "big"), data[2:].decode()
-
-
 class Screen(Case):
     def setUp(self):
         super().setUp()
         certs = Certificates(self.folder / "certs", 1, 2)
-        self.nodes = Cluster(self.folder, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G"])
+        self.nodes = Cluster(self.folder, ["--backend", "qemu", "--http", "127.0.0.1:0", "--disk", "4G",
+                                           "--vcpus", "8"])
         self.clusters.append(self.nodes)
         self.nodes.client_env = certs.env("node-1")
         for n in (1, 2):
@@ -144,8 +104,8 @@ class Screen(Case):
         self.addCleanup(api.close)
         return api
 
-    def viewer(self, name="olga"):
-        viewer = Viewer(self.api(name), name="pc")
+    def viewer(self, name="olga", vm="pc"):
+        viewer = Viewer(self.api(name), name=vm)
         self.addCleanup(viewer.close)
         return viewer
 
@@ -160,6 +120,21 @@ class Screen(Case):
         self.a_viewer_of_this_machine_gets_a_private_socket()
         self.the_page_has_it_through_a_move()
         self.it_goes_with_the_next_start_and_not_before()
+
+    def test_a_node_takes_so_many_viewers_of_all_its_vms(self):
+        full = [f"pc{number}" for number in range(VIEWERS_OF_A_NODE // VIEWERS_MAX)]
+        for name in full:
+            self.nodes.ok("vm", "create", name, "--image", "paints", "--memory", "64M", "--copies", "1",
+                          "--node", str(3 - self.other.number))
+        for name in full:
+            self.nodes.ok("wait", "vm", name, "--timeout", str(BOOT_SECONDS))
+            eventually("it shows something", lambda: self.other.ctl("vm", "screen", name, str(self.folder))[0] == 0)
+        viewers = [self.viewer(vm=name).greet() for name in full for _ in range(VIEWERS_MAX)]
+        self.assertEqual(self.viewer().farewell(),
+                         (1013, "the screens on this VM's node have 32 viewers, the most that a node takes"))
+        self.picture()
+        viewers[0].close()
+        eventually("there is room again", lambda: self.viewer().frame()[0] == Viewer.BINARY)
 
     def a_picture_is_a_file(self):
         self.assertIs(self.vm("show")["screen"], True)

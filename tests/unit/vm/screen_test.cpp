@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <functional>
+#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "messages/vm_screen.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/vm/qemu.hpp"
+#include "runtime/vm/screen_budget.hpp"
 #include "runtime/vm/screen_devices.hpp"
 #include "runtime/vm/screen_pictures.hpp"
 #include "runtime/vm/screen_viewers.hpp"
@@ -36,6 +38,7 @@ call call_of(call::Step step, std::uint64_t id, std::uint64_t offset = 0, std::s
 
 struct answered : ::testing::Test {
   std::uint64_t now_ms = 1;
+  screen_budget budget;
   pb::ScreenPiece last;
   std::vector<std::string> answers;  // their data, or the name of their error
 
@@ -50,13 +53,13 @@ struct answered : ::testing::Test {
 
 struct viewers : answered {
   std::vector<unique_fd> of_qemu;
-  screen_viewers all{[this]() -> tl::expected<unique_fd, error> {
-    int pair[2];
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) != 0)
-      return tl::unexpected(system_error("socketpair"));
-    of_qemu.emplace_back(pair[0]);
-    return unique_fd{pair[1]};
-  }};
+  screen_viewers all{budget, [this]() -> tl::expected<unique_fd, error> {
+                       int pair[2];
+                       if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) != 0)
+                         return tl::unexpected(system_error("socketpair"));
+                       of_qemu.emplace_back(pair[0]);
+                       return unique_fd{pair[1]};
+                     }};
 
   std::vector<std::string> ask(const call& c) {
     all.take(c, keep(), now_ms);
@@ -86,7 +89,7 @@ TEST_F(viewers, get_a_piece_again_until_they_ask_for_what_follows_it) {
   EXPECT_THAT(after(1), ElementsAre("one"));
   qemu_says("two");
   EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre("one"));
-  EXPECT_THAT(ask(call_of(call::READ, 7, 2)), ElementsAre("!invalid_argument"));
+  EXPECT_THAT(ask(call_of(call::READ, 7, 4)), ElementsAre("!invalid_argument"));
   EXPECT_THAT(ask(call_of(call::READ, 7, 3)), ElementsAre("two"));
   EXPECT_THAT(ask(call_of(call::READ, 7, 6)), IsEmpty());
   EXPECT_EQ(all.deadline(), now_ms + 1000);
@@ -126,10 +129,61 @@ TEST_F(viewers, that_have_gone_without_a_word_make_room_and_are_forgotten) {
   EXPECT_FALSE(all.deadline());
 }
 
+TEST_F(viewers, of_other_vms_take_places_of_the_node) {
+  std::vector<screen_budget::place> others;
+  while (others.size() + 1 < screen_budget::viewers_max)
+    others.push_back(budget.admit_viewer().value());
+  EXPECT_THAT(ask(call_of(call::OPEN, 1)), ElementsAre(""));
+  EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre("!overloaded"));
+  EXPECT_EQ(of_qemu.size(), 1U);
+  ask(call_of(call::CLOSE, 1));
+  EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre(""));
+  all.end_all();
+  EXPECT_TRUE(budget.admit_viewer());
+}
+
+TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
+  constexpr auto small = screen_budget::piece_min_bytes;
+  const std::string first(small, 'a');
+  const std::string rest(3 * small, 'b');
+  ask(call_of(call::OPEN, 7));
+  qemu_says(first + rest);
+  while (budget.take(99, 0, screen_piece_bytes, now_ms) > small) {
+  }
+  EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre(first));
+  after(screen_budget::under_way_ms);
+  EXPECT_THAT(ask(call_of(call::READ, 7, small)), ElementsAre(rest));
+}
+
+TEST_F(viewers, have_whole_pieces_when_they_are_alone) {
+  ask(call_of(call::OPEN, 7));
+  for (std::size_t i = 0; i < 3; ++i) {
+    qemu_says(std::string(screen_piece_bytes, 'x'));
+    ask(call_of(call::READ, 7, i * screen_piece_bytes));
+    ASSERT_EQ(last.data().size(), screen_piece_bytes);
+  }
+}
+
+TEST(screen_budget, is_shared_equally_by_all_viewers_of_a_node) {
+  screen_budget budget;
+  std::vector<std::uint64_t> offsets(screen_budget::viewers_max);
+  std::vector<std::size_t> pieces(offsets.size());
+  for (int round = 0; round < 100; ++round)
+    for (std::size_t id = 0; id < offsets.size(); ++id) {
+      budget.has_arrived(id, offsets[id]);
+      pieces[id] = budget.take(id, offsets[id], screen_piece_bytes, 1);
+      offsets[id] += pieces[id];
+      ASSERT_LE(std::reduce(pieces.begin(), pieces.end()),
+                screen_budget::bytes_max + pieces.size() * screen_budget::piece_min_bytes);
+    }
+  EXPECT_LE(std::reduce(pieces.begin(), pieces.end()), screen_budget::bytes_max);
+  EXPECT_LT(std::ranges::max(pieces), 2 * std::ranges::min(pieces));
+}
+
 struct pictures : answered {
   test::temp_dir dir;
   std::vector<std::function<void(tl::expected<std::string, error>)>> dumps;
-  screen_pictures all{dir.path(), [this](const char*, const std::string&, auto done) {
+  screen_pictures all{budget, dir.path(), [this](const char*, const std::string&, auto done) {
                         dumps.push_back(std::move(done));
                       }};
 
@@ -161,7 +215,7 @@ TEST_F(pictures, are_never_older_than_the_request_and_shared_by_who_waits) {
 TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
   std::vector<std::uint64_t> ids;
   for (std::size_t i = 0; i <= screen_pictures::kept_max; ++i) {
-    now_ms += screen_pictures::pause_ms;
+    now_ms += screen_budget::under_way_ms;
     ask();
     qemu_dumps(std::string(screen_piece_bytes, 'x') + std::to_string(i));
     ids.push_back(last.id());
@@ -173,6 +227,31 @@ TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
   EXPECT_THAT(news(), ElementsAre("!conflict", "1", "!invalid_argument"));
   all.work(now_ms + screen_pictures::kept_ms);
   EXPECT_FALSE(all.deadline());
+}
+
+TEST_F(pictures, are_refused_while_the_node_has_too_many_waiting_or_under_way) {
+  for (std::size_t i = 1; i < screen_budget::askers_max; ++i)
+    ASSERT_EQ(budget.take(99, i, 1, now_ms), 1U);
+  ask();
+  ask();
+  EXPECT_THAT(news(), ElementsAre("!overloaded"));
+  qemu_dumps("first");
+  ask();
+  EXPECT_THAT(news(), ElementsAre("first", "!overloaded"));
+  now_ms += screen_budget::under_way_ms;
+  ask();
+  qemu_dumps("second");
+  EXPECT_THAT(news(), ElementsAre("second"));
+}
+
+TEST_F(pictures, of_one_piece_come_in_several_while_much_is_under_way) {
+  const std::string first(screen_budget::piece_min_bytes, 'a');
+  while (budget.take(99, 0, screen_piece_bytes, now_ms) > first.size()) {
+  }
+  ask();
+  qemu_dumps(first + "rest");
+  ask(last.id(), first.size());
+  EXPECT_THAT(news(), ElementsAre(first, "rest"));
 }
 
 TEST_F(pictures, that_qemu_refuses_are_refused) {
