@@ -252,6 +252,15 @@ def suspend_rows(report: Report) -> Iterator[Report]:
            "met": share <= report["resume_target"]}
 
 
+def paired_rows(report: Report) -> Iterator[Report]:
+    """Of with_qemu.py."""
+    for what, unit, ours, theirs, target in report["figures"]:
+        ratio = ours / theirs if theirs else None
+        met = None if target is None else is_met(ours / theirs if target.endswith("x") else ours, target)
+        yield {"part": report["part"], "figure": what, "unit": unit, "ours": ours, "ordinary": theirs,
+               "ratio": ratio, "target": target, "met": met}
+
+
 def images_rows(report: Report) -> Iterator[Report]:
     fetched, carried = statistics.median(report["fetch_s"]), statistics.median(report["tcp_s"])
     yield {"part": "images", "figure": f"{report['mebibytes']} MiB from another node", "unit": "s", "ours": fetched,
@@ -301,7 +310,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 # ---------------------------------------------------------------- all
 
 # With a command of its own, since it takes too long for scripts/bench.
-OPTIONAL = ("large_snapshot", "network", "suspend")
+OPTIONAL = ("large_snapshot", "network", "suspend", "screen", "many_viewers", "imports", "limits")
 
 
 def rows_of(folder: pathlib.Path) -> list[Report]:
@@ -312,6 +321,8 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
                        ("suspend", (suspend_rows,)),
+                       ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
+                       ("limits", (paired_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
         path = folder / f"{name}.json"
         if not path.exists() and name in OPTIONAL:
