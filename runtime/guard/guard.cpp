@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -262,7 +263,8 @@ void guard::turn() {
                           {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
                           {memory_ ? memory_->fd() : -1, POLLIN, 0},
                           {tpm_ ? tpm_->fd() : -1, POLLIN, 0},
-                          {shield_ ? shield_->fd() : -1, POLLIN, 0}};
+                          {shield_ ? shield_->fd() : -1, POLLIN, 0},
+                          {memory_taker_.get(), 0, 0}};
   const std::size_t fixed = fds.size();
   for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
   if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
@@ -278,6 +280,7 @@ void guard::turn() {
   if (fds[7].revents != 0) memory_->read();
   if (fds[8].revents != 0) tpm_->read();
   if (fds[9].revents != 0) shield_->answer(fds[9].revents);
+  if (fds[10].revents != 0) memory_taker_.reset();
   for (std::size_t i = fixed; i < fds.size(); ++i)
     if (fds[i].revents != 0) on_control(fds[i].fd);
   if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
@@ -310,14 +313,18 @@ void guard::copy_memory(std::vector<unique_fd> files) {
   if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() || state_.is_leaving ||
       state_.kept.is == kept_memory::step::saving)
     return;
+  memory_taker_ = duplicate(files.front().get());
+  if (!memory_taker_) return;
   copies_memory_ = true;
   memory_->send(std::move(files.front()), {.answers = false, .stops_first = true}, guest_ms());
 }
 
 void guard::on_memory() {
   if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
-    copies_memory_ = false;
-    memory_->go_on();
+    ::shutdown(memory_taker_.get(), SHUT_WR);
+    if (memory_->now() != memory_state::step::whole) memory_taker_.reset();
+    copies_memory_ = static_cast<bool>(memory_taker_);
+    if (!copies_memory_) memory_->go_on();
   }
   const bool has_news = memory_->tick(guest_ms());
   if (!has_news && move_->is_idle()) return;

@@ -119,7 +119,8 @@ class guard {
   std::optional<memory_keeper> keeper_;   // the same
   std::optional<guard_tpm> tpm_;          // where the guest has one
   std::optional<ram_shield> shield_;      // where its memory begins as a file
-  bool copies_memory_ = false;            // for a snapshot: the guest goes on when it has gone
+  unique_fd memory_taker_;                // of a snapshot: the guest goes on when that hangs up
+  bool copies_memory_ = false;            // to that one, until the guest goes on
   std::uint64_t stop_deadline_ms_ = 0;    // while state_.stopping; of now_ms(), as the next one
   std::uint64_t ask_again_ms_ = 0;
   std::string stop_cause_;

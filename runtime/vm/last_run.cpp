@@ -18,7 +18,10 @@ constexpr std::size_t last_words_bytes = 400;
 /// The last lines that the VM itself has printed since its last start, joined.
 std::string tail_since_start(const std::string& log) {
   auto words = read_own_lines(log, 40);
-  std::erase(words, "");
+  // What QEMU says of each page that a warm start has kept it from giving back (ram_shield.hpp).
+  std::erase_if(words, [](const std::string& line) {
+    return line.empty() || line.find("ram_block_discard_range") != std::string::npos;
+  });
   std::string text;
   const std::size_t first = words.size() - std::min(words.size(), last_words_lines);
   for (std::size_t i = first; i < words.size(); ++i)

@@ -69,7 +69,7 @@ class splitter {
   void fail(error why) {
     if (!failure_) failure_ = std::move(why);
   }
-  void cut_short() { fail(make_error(errc::connection_lost, "QEMU has not sent all of it")); }
+  void cut_short() { fail(make_error(errc::internal, "QEMU has not sent all of it")); }
   void unknown(const std::string& what) {
     fail(make_error(errc::unsupported, "this QEMU sends it in an unknown format (" + what + ")"));
   }

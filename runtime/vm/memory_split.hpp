@@ -21,7 +21,7 @@ inline constexpr const char* microvm_ram = "microvm.ram";
 
 /// Reads `from` to its end, and waits for it. `ram` and `rest` are empty files; pages of zeroes
 /// become holes. `reserve_bytes` stay free on their file system.
-/// Errors: errc::connection_lost (it is cut short), errc::unsupported, errc::disk_full; as
+/// Errors: errc::internal (it is cut short), errc::unsupported, errc::disk_full; as
 /// system_error.
 [[nodiscard]] tl::expected<void, error> split_memory(int from, int ram, int rest,
                                                      std::uint64_t reserve_bytes);

@@ -15,6 +15,7 @@
 #include "runtime/base/system.hpp"
 #include "runtime/vm/memory_split.hpp"
 #include "runtime/vm/qemu_offer.hpp"
+#include "runtime/words/reasons.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -49,7 +50,7 @@ memory_snapshot::outcome write_memory(int from, const saved_memory& to, memory_h
 }  // namespace
 
 memory_snapshot::~memory_snapshot() {
-  on_saved_ = nullptr;
+  on_going_ = nullptr;
   memory_snapshot::ended();
 }
 
@@ -89,11 +90,12 @@ memory_snapshot::outcome memory_snapshot::check() const {
 
 // ------------------------------------------------------------------ before the guest stands still
 
-void memory_snapshot::prepare(const std::string& target, std::function<void(outcome)> then) {
+void memory_snapshot::save(const std::string& target, std::function<void(outcome)> then) {
   files_ = {target + "-ram", target + "-state", {}};
-  on_prepared_ = std::move(then);
+  on_still_ = std::move(then);
   releases_left_ = releases_max;
   (void)new_file(vm_.path(release_owed));
+  has_rebooted_ = false;
   stage_ = stage::prepares;
   step_ = identity_step::prepare(
       asking(), identity_of(*vm_.wanted, vm_.plan.uuid, !vm_.plan.taps.empty()), vm_.now_ms);
@@ -110,11 +112,7 @@ void memory_snapshot::prepared(const identity_step::outcome& guest) {
 }
 
 void memory_snapshot::described(const tl::expected<machine_shape, error>& shape) {
-  const auto then = std::exchange(on_prepared_, nullptr);
-  if (!shape) {
-    release();
-    return then(tl::unexpected(memory_not_saved(shape.error())));
-  }
+  if (!shape) return let_go(tl::unexpected(shape.error()));
   header_ = {.machine = *shape, .qemu = {}, .placed = 0, .disks = {}};
   // As the snapshot has them, and by their names: those of a copy have other ids.
   auto attached = vm_.files.attached;
@@ -125,12 +123,10 @@ void memory_snapshot::described(const tl::expected<machine_shape, error>& shape)
     header_.machine.attached.push_back(disk.id);
     header_.disks.push_back({disk.name, disk.bytes, 0});
   }
-  if (!std::ranges::is_permutation(header_.machine.attached, shape->attached)) {
-    release();
-    return then(tl::unexpected(make_error(errc::invalid_state,
-                                          "its guest does not have all of its disks, and no others",
-                                          "`vm restart " + vm_.files.name + "` first")));
-  }
+  if (!std::ranges::is_permutation(header_.machine.attached, shape->attached))
+    return let_go(tl::unexpected(
+        make_error(errc::invalid_state, "its guest does not have all of its disks, and no others",
+                   "`vm restart " + vm_.files.name + "` first")));
   auto& facts = files_.facts;
   facts.set_vcpus(vm_.plan.vcpus);
   facts.set_memory_bytes(vm_.plan.memory_bytes);
@@ -140,26 +136,16 @@ void memory_snapshot::described(const tl::expected<machine_shape, error>& shape)
   facts.set_shape(encode(header_.machine));
   // That of the QEMU which runs: the host may have got a newer one since.
   qemu_.execute("query-version", {}, [this](const qmp_client::answer& a) {
-    if (a) files_.facts.set_qemu(header_.qemu = qemu_version_in(*a));
+    if (stage_ != stage::describes) return;
+    if (!a) return let_go(tl::unexpected(a.error()));
+    files_.facts.set_qemu(header_.qemu = qemu_version_in(*a));
+    if (auto begun = begin_stream(); !begun) return let_go(std::move(begun));
+    stage_ = stage::saves;
+    look_ms_ = vm_.now_ms + stream_every_ms;
   });
-  stage_ = stage::waits;
-  then({});
 }
 
-void memory_snapshot::give_up() {
-  if (stage_ == stage::waits) release();
-}
-
-// ------------------------------------------------------------------ the stream
-
-void memory_snapshot::save(saved_handler then) {
-  if (stage_ != stage::waits)
-    return then(tl::unexpected(make_error(errc::unavailable, "its guest has ended")));
-  on_saved_ = std::move(then);
-  streamed_ = begin_stream();
-  stage_ = stage::saves;
-  look_ms_ = vm_.now_ms + stream_every_ms;
-}
+// ------------------------------------------------------------------ while it stands still
 
 memory_snapshot::outcome memory_snapshot::begin_stream() {
   std::array<int, 2> ends{};
@@ -171,46 +157,76 @@ memory_snapshot::outcome memory_snapshot::begin_stream() {
     return tl::unexpected(make_error(errc::unavailable, "its guard does not answer"));
   job_ = std::async(std::launch::async, [from = socket_.get(), to = files_, header = header_] {
     auto written = write_memory(from, to, header);
-    ::shutdown(from, SHUT_RDWR);  // the guest goes on at once
+    if (!written) ::shutdown(from, SHUT_RDWR);  // the guest goes on at once
     return written;
   });
   return {};
 }
 
-/// QEMU lets go of the disks with the last byte, and takes them back when the guest goes on.
 void memory_snapshot::look_at_stream() {
   look_ms_ = vm_.now_ms + stream_every_ms;
-  if (job_.valid() && job_.wait_for(std::chrono::seconds{0}) != std::future_status::ready) return;
-  if (job_.valid()) streamed_ = job_.get();
+  if (job_.wait_for(std::chrono::seconds{0}) != std::future_status::ready) return;
+  if (auto written = job_.get(); !written) return let_go(std::move(written));
+  if (has_rebooted_)
+    return let_go(tl::unexpected(make_error(errc::invalid_state, "its guest has rebooted")));
+  // QEMU has let go of the disks. From version 10 on they take no filter like that; earlier ones
+  // refuse this command.
+  qemu_.execute("blockdev-set-active", R"({"active": true})", [](const qmp_client::answer&) {});
+  stage_ = stage::waits;
+  std::exchange(on_still_, nullptr)({});
+}
+
+void memory_snapshot::go_on(saved_handler then) {
+  if (stage_ != stage::waits)
+    return then(tl::unexpected(make_error(errc::unavailable, "its guest has ended")));
+  on_going_ = std::move(then);
+  let_go({});
+}
+
+void memory_snapshot::give_up() {
+  if (stage_ == stage::waits)
+    let_go(tl::unexpected(make_error(errc::cancelled, "it is of no use")));
+}
+
+// ------------------------------------------------------------------ afterwards
+
+void memory_snapshot::let_go(outcome how) {
+  streamed_ = std::move(how);
   socket_.reset();
+  stage_ = stage::goes_on;
+  look_ms_ = vm_.now_ms;
+}
+
+/// QEMU takes the disks back when the guest goes on.
+void memory_snapshot::look_at_guest() {
+  look_ms_ = vm_.now_ms + stream_every_ms;
   if (vm_.state.halted) return;
   stage_ = stage::asks;
   qemu_.execute("query-status", {}, [this](const qmp_client::answer& a) {
     if (stage_ != stage::asks) return;
     const auto status = a ? json_text(*a, "status") : std::string{};
     if (status == "postmigrate" || status == "finish-migrate")
-      stage_ = stage::saves;
+      stage_ = stage::goes_on;
     else
       release();
   });
 }
-
-// ------------------------------------------------------------------ afterwards
 
 void memory_snapshot::release() {
   stage_ = stage::releases;
   step_ = identity_step::release(asking(), vm_.now_ms);
 }
 
-void memory_snapshot::released(bool well) {
+void memory_snapshot::released(const identity_step::outcome& guest) {
   stage_ = stage::idle;
-  releases_left_ = well ? 0 : std::max(releases_left_ - 1, 0);
+  if (!guest) vm_.log("warn", words::say(guest.error()));
+  releases_left_ = guest ? 0 : std::max(releases_left_ - 1, 0);
   if (releases_left_ == 0) ::unlink(vm_.path(release_owed).c_str());
-  const auto then = std::exchange(on_saved_, nullptr);
-  if (!then) return;
-  if (streamed_) return then(std::exchange(files_, {}));
-  for (const auto& path : {files_.ram, files_.state}) ::unlink(path.c_str());
-  then(tl::unexpected(memory_not_saved(streamed_.error())));
+  auto files = std::exchange(files_, {});
+  if (const auto then = std::exchange(on_going_, nullptr)) return then(std::move(files));
+  for (const auto& path : {files.ram, files.state}) ::unlink(path.c_str());
+  if (const auto then = std::exchange(on_still_, nullptr))
+    then(tl::unexpected(memory_not_saved(streamed_.error())));
 }
 
 void memory_snapshot::starts() {
@@ -241,23 +257,25 @@ void memory_snapshot::ended() {
     for (const auto& path : {files_.ram, files_.state}) ::unlink(path.c_str());
   const auto gone = tl::unexpected(
       memory_not_saved(make_error(errc::unavailable, "its guest has ended, or its node stops")));
-  if (const auto then = std::exchange(on_prepared_, nullptr)) then(gone);
-  if (const auto then = std::exchange(on_saved_, nullptr)) then(gone);
+  if (const auto then = std::exchange(on_still_, nullptr)) then(gone);
+  if (const auto then = std::exchange(on_going_, nullptr)) then(gone);
 }
 
 void memory_snapshot::on_time() {
   if (stage_ == stage::saves && vm_.now_ms >= look_ms_) look_at_stream();
+  if (stage_ == stage::goes_on && vm_.now_ms >= look_ms_) look_at_guest();
   if (!step_) return;
   step_->work(vm_.now_ms);
   if (!step_->end()) return;
   const auto end = *step_->end();
   step_.reset();
-  stage_ == stage::prepares ? prepared(end) : released(end.has_value());
+  stage_ == stage::prepares ? prepared(end) : released(end);
 }
 
 std::optional<std::uint64_t> memory_snapshot::deadline() const {
   if (step_) return step_->end() ? 0 : step_->deadline();
-  return stage_ == stage::saves ? std::optional{look_ms_} : std::nullopt;
+  return stage_ == stage::saves || stage_ == stage::goes_on ? std::optional{look_ms_}
+                                                            : std::nullopt;
 }
 
 }  // namespace blixard::vm

@@ -1,9 +1,11 @@
 // The memory of a snapshot, as it is saved of a guest that goes on afterwards.
 //
-//   prepare ─► describe ─► (the guest stands still, its disks are taken) ─► save ─► release
+//   prepare ─► describe ─► save ─► (its disks are taken) ─► the guest goes on ─► release
 //
-// The guard sends the memory, and lets the guest go on when that has ended in whatever way: also
-// when this process has. That the guest's programs are held is written down for the next one.
+// The guard stops the guest and sends the memory. It lets the guest go on when the socket is
+// closed: also when this process has ended. That the guest's programs are held is written down for
+// the next one. The disks come second, since QEMU sends no memory while they have a snapshot's
+// filters.
 #pragma once
 
 #include <cstdint>
@@ -30,17 +32,22 @@ class memory_snapshot final : public vm_part {
 
   /// Whether the VM has a memory that can be saved. Messages have the VM as their subject.
   [[nodiscard]] outcome check() const;
-  /// `target`: as in snapshot_order. `then` is called once; save() or give_up() follows a success.
-  void prepare(const std::string& target, std::function<void(outcome)> then);
-  /// While the guest stands still. When this returns, nobody else needs to hold it. `then` is
-  /// called when QEMU has its disks back, unless the VM's entry is gone by then.
-  void save(saved_handler then);
-  /// Nothing happens unless it waits for save().
+  /// `target`: as in snapshot_order. `then` is called once. After a success the guest stands still
+  /// until go_on() or give_up().
+  void save(const std::string& target, std::function<void(outcome)> then);
+  /// `then` is called when QEMU has its disks back, unless the VM's entry is gone by then.
+  void go_on(saved_handler then);
+  /// Nothing happens unless it waits for go_on().
   void give_up();
+  /// A program that is started now would not be held, and run in each copy before its time.
+  [[nodiscard]] bool is_about_to_save() const noexcept {
+    return stage_ == stage::prepares || stage_ == stage::describes || stage_ == stage::saves;
+  }
   [[nodiscard]] bool is_under_way() const noexcept { return stage_ != stage::idle; }
 
   void starts() override;
   void connected() override;
+  void reboots() override { has_rebooted_ = true; }
   void settle() override;
   void ended() override;
   void on_event(fd_role /*role*/) override { on_time(); }
@@ -48,14 +55,25 @@ class memory_snapshot final : public vm_part {
   [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
 
  private:
-  enum class stage : std::uint8_t { idle, prepares, describes, waits, saves, asks, releases };
+  enum class stage : std::uint8_t {
+    idle,
+    prepares,
+    describes,
+    saves,
+    waits,
+    goes_on,
+    asks,
+    releases
+  };
 
   void prepared(const identity_step::outcome& guest);
   void described(const tl::expected<machine_shape, error>& shape);
   [[nodiscard]] outcome begin_stream();
   void look_at_stream();
+  void let_go(outcome how);
+  void look_at_guest();
   void release();
-  void released(bool well);
+  void released(const identity_step::outcome& guest);
   [[nodiscard]] ask_agent asking();
 
   guard_line& guard_;
@@ -63,13 +81,14 @@ class memory_snapshot final : public vm_part {
   agent_line& agent_;
   stage stage_ = stage::idle;
   std::optional<identity_step> step_;
-  std::function<void(outcome)> on_prepared_;
-  saved_handler on_saved_;
+  std::function<void(outcome)> on_still_;
+  saved_handler on_going_;
   saved_memory files_;
   memory_header header_;
   outcome streamed_;
   std::uint64_t look_ms_ = 0;
-  int releases_left_ = 0;  // tries; none: nothing is owed to the guest
+  bool has_rebooted_ = false;  // since it was prepared
+  int releases_left_ = 0;      // tries; none: nothing is owed to the guest
 
   unique_fd socket_;  // read by the job
   std::future<outcome> job_;

@@ -58,9 +58,9 @@ void vm_snapshots::take(snapshot_order order, const std::string& busy) {
 
 void vm_snapshots::take_with_memory(snapshot_order order) {
   const auto target = order.target;
-  memory_.prepare(target, [this, order = std::move(order)](const memory_snapshot::outcome& ready) {
+  memory_.save(target, [this, order = std::move(order)](const memory_snapshot::outcome& ready) {
     if (!ready) return order.done(tl::unexpected(ready.error()));
-    snapshot_ = make(true, true);
+    snapshot_ = make(false, true);
     snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
   });
 }
@@ -140,7 +140,7 @@ std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs, bool with_memory) {
   if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
   guest.now_ms = [this] { return vm_.now_ms; };
   guest.agent = &agent_.channel();
-  if (with_memory) guest.save_memory = [this](auto then) { memory_.save(std::move(then)); };
+  if (with_memory) guest.save_memory = [this](auto then) { memory_.go_on(std::move(then)); };
   return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
 }
 

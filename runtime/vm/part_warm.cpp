@@ -178,6 +178,9 @@ void vm_warm::begin_step() {
   const ask_agent ask = [this](agent_question question, agent_handler done) {
     agent_.channel().ask(std::move(question), std::move(done), vm_.now_ms);
   };
+  // Parts hear of the time first: the lifecycle would take it for a boot that has failed.
+  vm_.life.boots(vm_.now_ms);
+  until_ms_ = vm_.life.deadline().value_or(UINT64_MAX);
   const auto& warm = vm_.wanted->warm();
   if (warm.itself() && !warm.memory().prepared()) return goes_on();
   if (warm.itself()) {
@@ -194,9 +197,11 @@ void vm_warm::on_time() {
   if (is_due()) begin_step();
   if (!step_) return;
   step_->work(vm_.now_ms);
-  if (!step_->end()) return;
-  const auto end = *step_->end();
+  if (!step_->end() && vm_.now_ms < until_ms_) return;
+  const auto end =
+      step_->end().value_or(tl::unexpected(cold_since("its guest has not answered in time")));
   step_.reset();
+  if (!end) vm_.log("warn", words::say(end.error()));
   // Programs that were not released go on by themselves.
   end || vm_.wanted->warm().itself() ? goes_on() : boot_instead(end.error());
 }

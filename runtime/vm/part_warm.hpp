@@ -63,6 +63,7 @@ class vm_warm final : public vm_part {
   words::reason why_cold_;     // of that one
   bool is_untouched_ = false;  // nobody has begun to renew this run's guest
   std::optional<identity_step> step_;
+  std::uint64_t until_ms_ = 0;  // of that
 };
 
 }  // namespace blixard::vm

@@ -212,7 +212,7 @@ void disk_snapshot::find_agent(const std::function<void()>& then) {
 }
 
 void disk_snapshot::freeze() {
-  if (!guest_.stand_still || guest_.save_memory) return settle();
+  if (!guest_.stand_still) return settle();
   find_agent([this] {
     if (!agent_) return settle();
     agent_->freeze(guest_.now_ms());
@@ -221,7 +221,7 @@ void disk_snapshot::freeze() {
 }
 
 void disk_snapshot::settle() {
-  if (!guest_.stand_still || (facts_.disks.size() < 2 && !guest_.save_memory)) return take();
+  if (!guest_.stand_still || facts_.disks.size() < 2) return take();
   holds_ = true;
   guest_.stand_still(true);
   hold_until_ms_ = guest_.now_ms() + settle_max_ms;
@@ -247,14 +247,13 @@ void disk_snapshot::take() {
     all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
   run(std::move(all), 0, true, [this] {
     if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
-    if (guest_.save_memory)
-      guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
-        if (!saved) return fail(saved.error());
-        facts_.memory = std::move(*saved);
-        copy();
-      });
     let_go();
-    if (!guest_.save_memory) copy();
+    if (!guest_.save_memory) return copy();
+    guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
+      if (!saved) return fail(saved.error());
+      facts_.memory = std::move(*saved);
+      copy();
+    });
   });
 }
 

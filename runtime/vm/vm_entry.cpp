@@ -18,6 +18,8 @@ vm_entry::~vm_entry() {
 
 ask_agent vm_entry::asking() {
   return [this](agent_question question, agent_handler done) {
+    if (memory_.is_about_to_save() && question.command == "guest-exec")
+      return done(tl::unexpected(make_error(errc::unavailable, "its memory is being saved")));
     agent_.ask(std::move(question), std::move(done));
   };
 }

@@ -56,7 +56,8 @@ class Warm(Case):
         return self.node.ok("wait", "vm", vm, "--for=running", "--timeout", str(BOOT_SECONDS))
 
     def has_agent(self, vm):
-        eventually(f"{vm} has an agent", lambda: self.node.ctl("vm", "exec", vm, "true")[0] == 0, BOOT_SECONDS)
+        eventually(f"{vm} has an agent", lambda: self.node.ctl("vm", "exec", vm, "true", timeout=BOOT_SECONDS)[0] == 0,
+                   BOOT_SECONDS)
 
     def counts_on(self, vm):
         so_far = int(self.says(vm, "wc -c </tmp/count"))
@@ -73,7 +74,7 @@ class Warm(Case):
         self.runs("base")
         self.node.ok("disk", "attach", "data", "base", timeout=BOOT_SECONDS)
         self.has_agent("base")
-        self.says("base", "until [ -e /dev/vdb ]; do usleep 10000; done\n" + COUNTER + RANDOM)
+        self.says("base", "until [ -e /dev/vdb ] && pidof acpid; do usleep 50000; done\n" + COUNTER + RANDOM)
         self.node.ok("snapshot", "create", "base@warm", "--memory", timeout=BOOT_SECONDS)
         self.counts_on("base")
         self.node.ok("vm", "delete", "base", "--force", "--now", "--yes")

@@ -78,7 +78,7 @@ TEST(memory_split, a_stream_that_ends_anywhere_before_its_end_is_refused) {
   for (std::size_t size = 0; size < whole.size(); ++size) {
     const auto out = split(whole.substr(0, size));
     ASSERT_FALSE(out) << size;
-    EXPECT_EQ(out.error().code, errc::connection_lost) << size;
+    EXPECT_EQ(out.error().code, errc::internal) << size;
   }
 }
 
