@@ -12,7 +12,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import lan  # noqa: E402
 import writing_guest  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, main  # noqa: E402
 
 BOOT_SECONDS = 400
 RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
@@ -31,9 +31,10 @@ END
 : >/tmp/count
 setsid sh /tmp/counter >/dev/null 2>&1 &
 """
-# The same QEMU, which says that it is another one.
-OTHER_QEMU = """#!/bin/sh
-case "$*" in *-version*) echo "QEMU emulator version 99.0.0"; exit ;; esac
+# QEMU, which can be made to say that it is another one, and has no balloon for the VM `unfit`.
+QEMU = """#!/bin/bash
+[[ $* != *-version* || ! -e $0.other ]] || { echo "QEMU emulator version 99.0.0"; exit; }
+[[ $* != *guest=unfit* ]] || set -- "${@/#virtio-balloon-pci*/virtio-rng-pci}"
 exec qemu-system-x86_64 "$@"
 """
 
@@ -68,8 +69,11 @@ class Warm(Case):
         return self.node.data / "vms" / str(vm["id"])
 
     def test_copies_of_one_memory(self):
-        self.node = self.cluster(1, "--backend", "qemu", "--network", "routed")[0]
-        self.node.ok("vm", "create", "base", "--memory", "128M", "--disk", "1M", "--return-memory", *self.boots)
+        qemu = self.folder / "qemu"
+        qemu.write_text(QEMU)
+        qemu.chmod(0o755)
+        self.node = self.cluster(1, "--backend", "qemu", "--network", "routed", env={"BLIXARD_QEMU": str(qemu)})[0]
+        self.node.ok("vm", "create", "base", "--memory", "192M", "--disk", "1M", "--return-memory", *self.boots)
         self.node.ok("disk", "create", "data", "--size", "1M")
         self.runs("base")
         self.node.ok("disk", "attach", "data", "base", timeout=BOOT_SECONDS)
@@ -87,6 +91,9 @@ class Warm(Case):
         self.each_is_a_machine_of_its_own()
         self.they_share_a_file_that_stays_as_it_is()
         self.a_copy_is_an_ordinary_vm()
+        self.a_memory_that_qemu_does_not_load_is_no_failure()
+        self.it_outlives_its_node_in_the_middle_of_a_snapshot()
+        self.its_next_start_is_a_boot()
         self.another_qemu_boots_instead()
 
     def each_is_a_machine_of_its_own(self):
@@ -103,31 +110,57 @@ class Warm(Case):
             mapping = pathlib.Path(f"/proc/{vm['pid']}/smaps").read_text().partition(str(self.ram))[2]
             shared_kib = sum(map(int, re.findall(r"Shared_(?:Clean|Dirty): +(\d+)", mapping)[:2]))
             self.assertGreater(shared_kib, 1024)
-        self.says("one", "head -c 16000000 /dev/zero >/tmp/large; rm /tmp/large")
+        self.says("one", "head -c 32000000 /dev/zero >/tmp/large; rm /tmp/large")
         errors = self.folder_of(self.copies[0]) / "stderr.log"
         eventually("its QEMU tries to give pages back", lambda: "fallocate" in errors.read_text(), BOOT_SECONDS)
         self.assertEqual(hashlib.sha256(self.ram.read_bytes()).hexdigest(), self.ram.name)
 
     def a_copy_is_an_ordinary_vm(self):
-        self.node.ok("snapshot", "create", "one@again", "--memory", timeout=BOOT_SECONDS)
         self.node.ok("vm", "suspend", "one", timeout=BOOT_SECONDS)
         self.node.ok("vm", "resume", "one", timeout=BOOT_SECONDS)
         self.counts_on("one")
         self.node.ok("vm", "delete", "one", "--force", "--now", "--yes")
 
-    def another_qemu_boots_instead(self):
+    def plan_of(self, name, holds):
+        """Of a start that need not be waited for to its end."""
+        path = self.folder_of(self.node.ok("vm", "show", name)) / "spec.json"
+
+        def found():
+            plan = path.exists() and json.loads(path.read_text())
+            return plan and holds(plan) and plan
+
+        plan = eventually(f"{name} is started so", found, BOOT_SECONDS)
+        self.node.ok("vm", "delete", name, "--force", "--now", "--yes")
+        return plan
+
+    def a_memory_that_qemu_does_not_load_is_no_failure(self):
+        self.node.ok("vm", "create", "unfit", "--image", "base@warm", "--restart", "never")
+        plan = self.plan_of("unfit", lambda plan: not plan["incoming"])
+        self.assertIn(b"QEMU could not load it", bytes.fromhex(plan["warm"]["why_cold"]))
+
+    def it_outlives_its_node_in_the_middle_of_a_snapshot(self):
         self.node.ok("vm", "create", "late", "--image", "base@warm", "--stopped")
-        qemu = self.folder / "qemu"
-        qemu.write_text(OTHER_QEMU)
-        qemu.chmod(0o755)
-        self.assertEqual(self.node.terminate()[0], 0)
-        self.node.env = {"BLIXARD_QEMU": str(qemu)}
+        (self.folder / "qemu.other").touch()
+        owed = self.folder_of(self.copies[1]) / "release-owed"
+        take = [BIN, "ctl", "--connect", self.node.address, "snapshot", "create", "two@torn", "--memory"]
+        with subprocess.Popen(take, env=environment(), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as client:
+            eventually("it saves", lambda: any(self.node.data.glob("images/*-ram")) or client.poll() is not None,
+                       BOOT_SECONDS)
+            self.node.kill()
+            client.kill()
         self.node.start()
-        eventually("the node is ready", self.node.is_ready)
+        eventually("its programs are released", lambda: not owed.exists(), BOOT_SECONDS)
         self.has_agent("two")
         self.assertEqual(self.runs("two")["pid"], self.copies[1]["pid"])
         self.counts_on("two")
-        self.node.ok("vm", "delete", "two", "--force", "--now", "--yes")
+
+    def its_next_start_is_a_boot(self):
+        self.node.ok("vm", "stop", "two", "--force")
+        self.node.ok("wait", "vm", "two", "--for=stopped", "--timeout", str(BOOT_SECONDS))
+        self.node.ok("vm", "start", "two")
+        self.assertNotIn("-incoming", self.plan_of("two", lambda plan: not plan["warm"]["ram"])["argv"])
+
+    def another_qemu_boots_instead(self):
         self.node.ok("vm", "start", "late")
         start = self.runs("late")["warm"]
         self.assertEqual(start["state"], "cold")

@@ -1,6 +1,8 @@
 // Parts of a VM, each alone: what it makes of what all of them know, at which moments.
 #include <sys/socket.h>
 
+#include <filesystem>
+
 #include "messages/uuid.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/guard/qmp.hpp"
@@ -319,6 +321,18 @@ TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
   EXPECT_EQ(memory_block_of(62 * limits::GiB), 2 * limits::GiB);
   EXPECT_EQ(memory_block_of(65 * limits::GiB), 1 * limits::GiB) << "it ends at 67 GiB";
   EXPECT_EQ(memory_block_of(64 * limits::GiB + 256 * limits::MiB), 256 * limits::MiB);
+}
+
+TEST_F(parts, a_memory_is_used_only_with_disks_that_no_start_has_taken) {
+  vm_warm warm{vm_, guard_, qemu_, agent_};
+  change().mutable_warm()->set_planned_index(7);
+  vm_.files.disks = {"a"};
+  EXPECT_TRUE(warm.to_fetch().empty()) << "the cluster knows that it was written";
+  vm_.files.bases = {{.disk = "a"}};
+  EXPECT_EQ(warm.to_fetch().size(), 2U);
+  std::filesystem::create_directories(vm_.folder_of_disk("a"));
+  ASSERT_TRUE(write_file(vm_.folder_of_disk("a") + "/data", "", false));
+  EXPECT_TRUE(warm.to_fetch().empty());
 }
 
 TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
