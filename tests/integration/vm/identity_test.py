@@ -15,7 +15,8 @@ from harness import Case, eventually, main  # noqa: E402
 BOOT_SECONDS = 400
 RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
 
-# A program that counts, and a hook that draws before copies can have gone different ways and looks twice how far it is.
+# A program that counts, and a hook that looks twice how far it is. Copies often draw different bytes by luck, so the
+# kernel notes who adds entropy and who reseeds.
 SOURCE = r"""
 mkdir -p /etc/blixard/renew.d
 echo 0123456789abcdef0123456789abcdef >/etc/machine-id
@@ -24,10 +25,15 @@ ip route add 192.0.2.0/24 via $(ip route | awk '/^default/ {print $3}') src $0
 echo '#!/bin/sh' >/etc/blixard/renew.d/look
 cat >>/etc/blixard/renew.d/look <<'END'
 head -c 16 /dev/urandom | od -An -tx1 >/tmp/drawn
+echo $(grep -o 'cmd: [0-9a-fx]*' /sys/kernel/tracing/trace | sed 's/.*[ x]//') >>/tmp/drawn
 [ "$(hostname)" != unfit ] || { echo "no token for it"; exit 3; }
 { wc -c </tmp/count; usleep 200000; wc -c </tmp/count; } >/tmp/seen
 END
 chmod 755 /etc/blixard/renew.d/look
+mount -t tracefs none /sys/kernel/tracing
+cd /sys/kernel/tracing/events/syscalls/sys_enter_ioctl
+echo 'cmd == 0x40085203 || cmd == 0x5207' >filter
+echo 1 >enable
 : >/tmp/count
 setsid sh -c 'while usleep 50000; do echo >>/tmp/count; done' >/dev/null 2>&1 &
 """
@@ -83,9 +89,10 @@ class Identity(Case):
             cluster.ok("vm", "create", name, "--image", "base@warm", *flags)
             shown = has_begun(cluster, name)
             self.assertEqual(shown["warm"]["state"], "warm", shown["warm"])
-            random, machine, now, first, second, *names = says(
+            random, seeded, machine, now, first, second, *names = says(
                 cluster, name, "cat /tmp/drawn /etc/machine-id; date +%s; cat /tmp/seen /etc/hosts; hostname"
             ).splitlines()
+            self.assertEqual(seeded, "40085203 5207", "RNDADDENTROPY, then RNDRESEEDCRNG, before the hooks")
             drawn.add(random)
             ids.add(machine)
             self.assertGreaterEqual(int(now), before - 1)
