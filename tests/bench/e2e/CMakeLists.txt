@@ -70,14 +70,14 @@ add_test(NAME bench_suspend_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/suspend.py --bin $<TARGET_FILE:blixard> --smoke)
 set_tests_properties(bench_suspend_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
 if(NOT BLIXARD_SANITIZE)
-  foreach(part screen many_viewers imports)
+  foreach(part screen many_viewers imports warm)
     add_test(NAME bench_${part}_smoke COMMAND ${Python3_EXECUTABLE}
       ${CMAKE_CURRENT_SOURCE_DIR}/${part}.py --bin $<TARGET_FILE:blixard> --smoke)
   endforeach()
   add_test(NAME bench_limits_smoke COMMAND ${Python3_EXECUTABLE}
     ${CMAKE_CURRENT_SOURCE_DIR}/limits.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk> --smoke)
   set_tests_properties(bench_screen_smoke bench_many_viewers_smoke bench_imports_smoke bench_limits_smoke
-    PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
+    bench_warm_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()
 add_test(NAME bench_many_nodes_smoke COMMAND ${Python3_EXECUTABLE}
   ${CMAKE_CURRENT_SOURCE_DIR}/many_nodes.py --bin $<TARGET_FILE:blixard> --smoke)

@@ -242,6 +242,20 @@ def moves_rows(report: Report) -> Iterator[Report]:
     return figure_rows("live moves", report)
 
 
+def warm_rows(report: Report) -> Iterator[Report]:
+    for size, title in (("one", "one"), ("many", f"{report['many']} at once")):
+        ours, by_hand = report[f"warm_{size}"], report[f"by_hand_{size}"]
+        for key, what, unit in (("runs_s", "runs", "s"), ("answers_s", "answers", "s"), ("pss_mib", "Pss", "MiB")):
+            ratio, is_timed = ours[key] / by_hand[key], unit == "s"
+            yield {"part": "warm starts", "figure": f"{title}: {what}, beside QEMU by hand", "unit": unit,
+                   "ours": ours[key], "ordinary": by_hand[key], "ratio": ratio,
+                   "target": f"<= {report['target']}" if is_timed else None,
+                   "met": ratio <= report["target"] if is_timed else None}
+    warm, cold = report["warm_one"]["answers_s"], report["cold"]["answers_s"]
+    yield {"part": "warm starts", "figure": "one: answers, beside a boot", "unit": "s", "ours": warm, "ordinary": cold,
+           "ratio": warm / cold, "target": None, "met": None}
+
+
 def suspend_rows(report: Report) -> Iterator[Report]:
     yield {"part": "suspend", "figure": f"{report['mebibytes']} MiB, beside a plain write", "unit": "s",
            "ours": report["suspend_s"], "ordinary": report["write_s"],
@@ -310,7 +324,7 @@ def large_snapshot_rows(report: Report) -> Iterator[Report]:
 # ---------------------------------------------------------------- all
 
 # With a command of its own, since it takes too long for scripts/bench.
-OPTIONAL = ("large_snapshot", "network", "suspend", "screen", "many_viewers", "imports", "limits")
+OPTIONAL = ("large_snapshot", "network", "suspend", "screen", "many_viewers", "imports", "limits", "warm")
 
 
 def rows_of(folder: pathlib.Path) -> list[Report]:
@@ -320,7 +334,7 @@ def rows_of(folder: pathlib.Path) -> list[Report]:
                        ("beside_lists", (beside_lists_rows,)), ("images", (images_rows,)), ("disks", (disks_rows,)),
                        ("backups", (backups_rows,)), ("network", (network_rows,)), ("many_nodes", (many_nodes_rows,)),
                        ("events", (events_rows,)), ("http_api", (http_api_rows,)), ("moves", (moves_rows,)),
-                       ("suspend", (suspend_rows,)),
+                       ("suspend", (suspend_rows,)), ("warm", (warm_rows,)),
                        ("screen", (paired_rows,)), ("many_viewers", (paired_rows,)), ("imports", (paired_rows,)),
                        ("limits", (paired_rows,)),
                        ("rights", (rights_rows,)), ("large_snapshot", (large_snapshot_rows,))):
