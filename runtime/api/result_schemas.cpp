@@ -243,7 +243,7 @@ void result_schemas::refer_to_named(json& schema) const {
 }
 
 json result_schemas::of(const repl::command_spec& command) const {
-  if (command.act == repl::action::several)
+  if (!command.args.empty() && command.args.back().several)
     return {{"anyOf", json::array({reference_to("schemas/Vm"), reference_to("schemas/EachVm")})}};
   const auto found = name_by_command_.find(command.name());
   if (found == name_by_command_.end()) return any_object();

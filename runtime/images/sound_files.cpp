@@ -35,6 +35,15 @@ void sound_files::vouch(const std::string& hash) {
   if (const auto as = stamp_of(hash)) remember(hash, *as);
 }
 
+bool sound_files::take_turn(const std::string& hash) {
+  const std::scoped_lock lock{mutex_};
+  const auto now = clock::now();
+  const auto it = known_.find(hash);
+  if (it != known_.end() && now - it->second.when <= trusted_for) return false;
+  known_[hash] = {{}, now};  // of no file
+  return true;
+}
+
 sound_files::verdict sound_files::check(const std::string& hash, const progress_fn& progress) {
   if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::sound;
   const std::scoped_lock lock{reading_};

@@ -25,8 +25,11 @@ class sound_files {
   /// It was hashed just now, on its way to its place.
   void vouch(const std::string& hash);
   /// Reads the file where that is due, one at a time. A damaged one is deleted; one that cannot be
-  /// read counts as such. `progress`: false ends it, as `missing`.
+  /// read stays, and counts as `missing`. `progress`: false ends it, with the same verdict.
   [[nodiscard]] verdict check(const std::string& hash, const progress_fn& progress);
+  /// True once an hour, where nobody else has checked it: who hears that checks it, so that no
+  /// start has to wait for that.
+  [[nodiscard]] bool take_turn(const std::string& hash);
 
  private:
   using clock = std::chrono::steady_clock;

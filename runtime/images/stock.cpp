@@ -305,6 +305,12 @@ void stock::fetch_some() {
   std::unique_lock lock{mutex_};
   while (!stopping_) {
     const auto hash = next_to_fetch();
+    if (const auto memory = hash ? std::nullopt : next_to_check()) {
+      lock.unlock();
+      check_memory(*memory);
+      lock.lock();
+      continue;
+    }
     if (!hash) {
       changed_.wait_for(lock, 1s);
       continue;

@@ -144,6 +144,8 @@ class stock {
   [[nodiscard]] std::optional<pb::Why> why_no_memory(const order& o, const std::string& hash) const;
   void give_up_memory(order& o) const;
   [[nodiscard]] bool has_sound_memory(order& o);
+  [[nodiscard]] std::optional<std::string> next_to_check();
+  sound_files::verdict check_memory(const std::string& hash);
 
   const settings settings_;
   const store store_;

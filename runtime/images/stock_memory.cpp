@@ -42,20 +42,32 @@ void stock::give_up_memory(order& o) const {
   }
 }
 
+/// With the mutex held.
+std::optional<std::string> stock::next_to_check() {
+  for (const auto& [hash, file] : known_)
+    if (file.is_memory && file.listed && sound_.take_turn(hash)) return hash;
+  return std::nullopt;
+}
+
+sound_files::verdict stock::check_memory(const std::string& hash) {
+  const auto found = sound_.check(hash, [this](std::uint64_t) { return !stopping_.load(); });
+  if (found != sound_files::verdict::damaged) return found;
+  if (settings_.log)
+    settings_.log("warn", "the memory file " + store_.path_of(hash) +
+                              " has the wrong sha256, and is deleted");
+  const std::scoped_lock lock{mutex_};
+  damaged_.insert(hash);
+  return found;
+}
+
 /// False: one of the files is not here any more, and the order waits again.
 bool stock::has_sound_memory(order& o) {
   if (o.memory_failure.code() != pb::Why::NOTHING) return true;
   for (const auto& d : o.disks) {
     if (d.format != vm::memory_format) continue;
-    const auto found = sound_.check(d.hash, [this](std::uint64_t) { return !stopping_.load(); });
+    const auto found = check_memory(d.hash);
     if (found == sound_files::verdict::sound) continue;
     const std::scoped_lock lock{mutex_};
-    if (found == sound_files::verdict::damaged) {
-      damaged_.insert(d.hash);
-      if (settings_.log)
-        settings_.log("warn", "the memory file " + store_.path_of(d.hash) +
-                                  " has the wrong sha256, and is deleted");
-    }
     if (found == sound_files::verdict::missing && store_.has(d.hash)) {
       o.memory_failure = words::make_reason(pb::Why::WARM_SAID);
       o.memory_failure.set_said("the memory file " + store_.path_of(d.hash) + " could not be read");

@@ -43,7 +43,7 @@ std::string template_advice(const pb::Image& image) {
   if (!has_saved_memory(image)) return {};
   if (!image.memory().prepared())
     return "No agent has prepared this guest for copies: only VM " + image.source().vm() +
-           " itself can continue from this memory, after `snapshot restore`.\n";
+           " itself can continue from this memory, when the snapshot is restored.\n";
   return "Each VM from this snapshot gets all that was in this memory.\n"
          "It must not contain keys, tokens or open sessions that these VMs may not share.\n";
 }
