@@ -45,6 +45,7 @@ if(TARGET blixard)
   vm_node_test(soak_test 600)
   vm_node_test(suspend_test 900)
   vm_node_test(takeover_test 600)
+  vm_node_test(warm_cluster_test 900)
   vm_node_test(tpm_test 600)
   set_tests_properties(vm_copies_test vm_plug_test vm_power_test PROPERTIES COST 250)
   # It waits for one emulated processor longer than all others take: it begins first.

@@ -8,6 +8,7 @@ blixard_test(repl_session_test SOURCES backup_test.cpp procedure_test.cpp restor
   LINK blixard_repl nlohmann_json::nlohmann_json)
 blixard_test(repl_event_test SOURCES event_test.cpp LINK blixard_repl)
 blixard_test(repl_guest_test SOURCES guest_test.cpp LINK blixard_repl nlohmann_json::nlohmann_json)
+blixard_test(repl_warm_test SOURCES warm_test.cpp LINK blixard_repl)
 blixard_test(repl_cost_test SOURCES cost_test.cpp LINK blixard_repl)
 blixard_test(repl_histogram_test SOURCES histogram_test.cpp LINK blixard_cli)
 blixard_test(repl_first_boot_test SOURCES first_boot_test.cpp sums_test.cpp

@@ -3,6 +3,8 @@ list(REMOVE_ITEM sources screen_test.cpp firmware_test.cpp)
 blixard_test(state_firmware_test SOURCES firmware_test.cpp LINK blixard_state)
 list(REMOVE_ITEM sources tpm_state_test.cpp)
 blixard_test(state_tpm_test SOURCES tpm_state_test.cpp LINK blixard_state blixard_consensus)
+list(REMOVE_ITEM sources warm_state_test.cpp)
+blixard_test(state_warm_test SOURCES warm_state_test.cpp LINK blixard_state)
 blixard_test(state_test
   SOURCES ${sources} ALONE events_test.cpp forecast_test.cpp hosts_test.cpp mobility_test.cpp ranking_test.cpp rights_test.cpp
   LINK blixard_state blixard_consensus)

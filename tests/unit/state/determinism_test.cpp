@@ -211,7 +211,8 @@ TEST(determinism, what_an_entry_changed_is_told_once) {
 }
 
 TEST(determinism, a_decision_made_at_the_current_version_is_never_planned_again) {
-  // The planner and apply agree: whatever `plan` chooses is where the VM goes.
+  // The planner and apply agree: whatever `plan` chooses is where the VM goes. One of an image may
+  // go where that is instead.
   for (int seed = 0; seed < 20; ++seed) {
     random_log log(6000 + static_cast<std::uint64_t>(seed));
     machine sm;
@@ -220,7 +221,7 @@ TEST(determinism, a_decision_made_at_the_current_version_is_never_planned_again)
       entry e = log.next(sm);
       pb::Command c;
       if (e.kind == entry_kind::normal && c.ParseFromString(std::string{e.data.text()}) &&
-          c.has_vm_create()) {
+          c.has_vm_create() && c.vm_create().spec().image().empty()) {
         c.clear_client();
         auto spec = c.vm_create().spec();
         fill_defaults(spec);

@@ -65,8 +65,10 @@ class random_log {
       c.set_seq(1 + below(40));
     }
     c.set_time_ms(static_cast<std::int64_t>(below(1'000'000)));
-    const auto what = below(30);
-    if (what >= 28)
+    const auto what = below(32);
+    if (what >= 30)
+      warm_command(sm, c);
+    else if (what >= 28)
       network_command(c);
     else if (what >= 25)
       disk_command(c);
@@ -87,6 +89,36 @@ class random_log {
     else
       node_command(c);
     return c;
+  }
+
+  /// Snapshots with a memory, and VMs that begin as one.
+  void warm_command(const machine& sm, pb::Command& c) {
+    const auto image = name("warm", 2);
+    const auto vm = some_vm(sm);
+    const auto what = below(8);
+    if (what == 0) return c.set_image_delete(image);
+    if (what == 1) {
+      c.mutable_snapshot_restore()->set_vm(vm->spec().name());
+      return c.mutable_snapshot_restore()->set_image(image);
+    }
+    if (what < 5) {
+      c.mutable_vm_create()->set_cold(below(8) == 0);
+      c.mutable_vm_create()->mutable_spec()->set_name(name("vm", 25));
+      return c.mutable_vm_create()->mutable_spec()->set_image(image);
+    }
+    c.mutable_image_add()->set_node(1 + below(6));
+    auto& taken = *c.mutable_image_add()->mutable_image();
+    taken.set_name(image);
+    taken.mutable_source()->set_vm_id(vm->id());
+    taken.mutable_memory()->set_vcpus(1);
+    taken.mutable_memory()->set_memory_bytes(GiB);
+    taken.mutable_memory()->set_prepared(below(4) != 0);
+    for (auto* file : {taken.add_files(), taken.add_memory_files(), taken.add_memory_files()}) {
+      file->set_hash(id_of(below(4)) + id_of(0));
+      file->set_bytes(GiB);
+      file->set_disk_bytes(GiB);
+      file->set_format("raw");
+    }
   }
 
   void network_command(pb::Command& c) {
@@ -274,6 +306,10 @@ class random_log {
       one.set_untouched(below(2) == 0);
       one.set_finished(below(10) == 0);
       if (one.pid() % 2 == 0) one.set_backend(pb::BACKEND_QEMU);
+      if (vm->has_warm() && one.pid() % 3 != 0) {
+        one.mutable_warm()->set_planned_index(vm->warm().planned_index());
+        one.mutable_warm()->set_warm(one.pid() % 3 == 1);
+      }
       if (one.pid() < 8)
         one.mutable_memory()->set_step(static_cast<pb::MemoryReport::Step>(one.pid()));
     }

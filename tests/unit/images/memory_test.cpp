@@ -1,0 +1,101 @@
+// Claims about the files of a saved memory on one node: none that is wrong is handed to a start.
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <filesystem>
+#include <fstream>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "runtime/images/stock.hpp"
+
+namespace blixard::images {
+namespace {
+
+namespace fs = std::filesystem;
+
+struct saved_memory : ::testing::Test {
+  fs::path folder = fs::temp_directory_path() / ("blixard-memory." + std::to_string(::getpid()));
+  std::optional<stock> it;
+  pb::Image image;
+
+  void SetUp() override {
+    fs::create_directories(folder / "images");
+    it.emplace(stock::settings{
+        .data_dir = folder.string(), .self = node_id{1}, .forget_after = std::chrono::seconds{0}});
+    ASSERT_TRUE(it->start(cluster_id{7}));
+    image.set_name("base@warm");
+    put(*image.add_files(), "disk");
+    put(*image.add_memory_files(), "ram");
+    put(*image.add_memory_files(), "devices");
+  }
+  void TearDown() override {
+    it.reset();
+    fs::remove_all(folder);
+  }
+  void put(pb::ImageFile& as, const std::string& content) const {
+    const auto path = folder / "images" / "job-1";
+    std::ofstream(path) << content;
+    as.set_hash(hash_file(path.string(), [](std::uint64_t) { return true; }).value());
+    as.add_nodes(1);
+    fs::rename(path, path_of(as));
+  }
+  [[nodiscard]] fs::path path_of(const pb::ImageFile& file) const {
+    return folder / "images" / hex_of(file.hash());
+  }
+  void learn(const std::vector<pb::Image>& all) {
+    pb::Node self;
+    self.set_id(1);
+    self.set_state(pb::NODE_READY);
+    self.set_incarnation(3);
+    it->learn(all, {self}, true);
+  }
+  /// What a start hears of the memory. Its disk is made in any case.
+  pb::Why start(const std::string& disk) {
+    const auto came = std::make_shared<std::promise<vm::disks_made>>();
+    auto made = came->get_future();
+    it->make_disks({{disk, image.files(0).hash(), "raw", 4},
+                    {disk, image.memory_files(0).hash(), vm::memory_format},
+                    {disk, image.memory_files(1).hash(), vm::memory_format}},
+                   [came](const vm::disks_made& news) {
+                     if (news.ended) came->set_value(news);
+                   });
+    while (made.wait_for(std::chrono::milliseconds{5}) != std::future_status::ready) learn({image});
+    const auto news = made.get();
+    EXPECT_EQ(news.failure.code, errc::ok) << news.failure.message;
+    EXPECT_EQ(size_of(vm::path_of_made_disk(folder.string(), disk)), 4U);
+    return news.memory_failure;
+  }
+};
+
+TEST_F(saved_memory, that_was_changed_is_deleted_and_the_start_goes_on_without) {
+  EXPECT_EQ(start("one").code(), pb::Why::NOTHING);
+  std::ofstream(path_of(image.memory_files(0)), std::ios::app) << "more";
+  EXPECT_EQ(start("two").code(), pb::Why::WARM_FILE_DAMAGED);
+  EXPECT_FALSE(fs::exists(path_of(image.memory_files(0))));
+  EXPECT_EQ(it->news().value().image_files().gone(0), image.memory_files(0).hash());
+  EXPECT_EQ(start("three").code(), pb::Why::WARM_FILE_DAMAGED);
+}
+
+TEST_F(saved_memory, is_not_waited_for_where_its_nodes_are_down) {
+  fs::remove(path_of(image.memory_files(1)));
+  image.mutable_memory_files(1)->set_nodes(0, 2);
+  const auto why = start("one");
+  EXPECT_EQ(why.code(), pb::Why::WARM_FILE_AWAY);
+  EXPECT_EQ(why.said(), "no node that has it is up");
+}
+
+TEST_F(saved_memory, stays_as_long_as_its_snapshot_and_no_longer) {
+  learn({image});
+  it->tick();
+  for (const auto& file : image.memory_files()) EXPECT_TRUE(fs::exists(path_of(file)));
+  learn({});
+  it->tick();
+  for (const auto& file : image.memory_files()) EXPECT_FALSE(fs::exists(path_of(file)));
+}
+
+}  // namespace
+}  // namespace blixard::images
