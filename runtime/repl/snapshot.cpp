@@ -52,6 +52,10 @@ tl::expected<wanted_snapshot, error> wanted_by(const invocation& i) {
   if (i.args.size() > 1) {
     const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
     if (!name) return tl::unexpected(name.error());
+    // A memory is for one tenant, so its name is none of the whole cluster's.
+    if (i.has("--memory") && is_dns_label(*name))
+      return wanted_snapshot{tenant_of(i), i.args[0],
+                             snapshot_name{tenant_of(i), i.args[0], *name}.text()};
     return wanted_snapshot{tenant_of(i), i.args[0], *name};
   }
   const auto whole = snapshot_meant(i, i.arg(0));
@@ -105,9 +109,9 @@ class snapshot_create final : public procedure {
     if (got.ok())
       return finish_with(result_of(make_error(
           errc::already_exists, "image '" + wanted_->name + "' already exists",
-          inv_.args.size() == 1 ? "choose another name, or delete that one first"
-                                : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
-                                      "` uses that name for this VM only")));
+          !is_dns_label(wanted_->name) ? "choose another name, or delete that one first"
+                                       : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
+                                             "` uses that name for this VM only")));
     if (got.failure.code != errc::not_found) return finish_with(std::move(got));
     pb::JobStart what;
     what.set_lasts(true);

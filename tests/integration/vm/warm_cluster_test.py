@@ -60,7 +60,7 @@ class Templates(Case):
     def test_a_template_from_its_snapshot_to_its_deletion(self):
         self.nodes.ok("vm", "create", "base", "--memory", "128M", "--disk", "16M", "--copies", "1", "--stopped",
                       *self.boots)
-        take = ("snapshot", "create", "base@warm", "--memory")
+        take = ("snapshot", "create", "base", "warm", "--memory")
         self.assertIn("only the memory of a running guest", self.nodes.ctl(*take)[1]["error"]["message"])
         self.nodes.ok("vm", "start", "base")
         self.says("base", "printf remembered >/tmp/word")

@@ -58,13 +58,14 @@ class warm_commands : public procedure_test {
   }
   /// Against a cluster of that level.
   command_result take(std::uint32_t level, bool prepared) {
-    return run("snapshot create base@warm --memory", [&](const request& r) {
+    return run("snapshot create base warm --memory", [&](const request& r) {
       pb::Answer a;
       const auto q = body_of<pb::Query>(r);
       if (q.has_cluster_status()) a.mutable_status()->set_level(level);
       if (q.has_image_show()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
       if (!q.has_job_start()) return a;
       EXPECT_TRUE(q.job_start().snapshot().memory());
+      EXPECT_EQ(q.job_start().snapshot().name(), "base@warm");
       a.mutable_job()->set_ended(true);
       auto& image = *a.mutable_job()->mutable_image();
       image.mutable_source()->set_vm("base");
