@@ -73,6 +73,7 @@ struct vm_common {
   guard_state state;  // what the guard last said
   std::uint64_t watchdog_ms = 0;  // when that last fired; 0: never
   bool adopting = false;          // what was found has not said yet that it lives
+  bool holds_programs = false;    // of its guest, for a snapshot with its memory
   bool is_leaving = false;   // with its memory: nothing else is done with its machine meanwhile
   bool is_arriving = false;  // the same, from another node; the lifecycle does not know of it yet
 

@@ -39,8 +39,8 @@ void vm_health::settle() {
   else if (runs() && has_health_check(vm_.wanted->spec()))
     judge_.emplace(rules_of(wanted), first_verdict(), vm_.now_ms);
   was_up_ = was_up_ || runs();
-  const bool is_held =
-      vm_.state.frozen || vm_.state.halted || vm_.state.stopping || channel_.holds_guest();
+  const bool is_held = vm_.state.frozen || vm_.state.halted || vm_.state.stopping ||
+                       channel_.holds_guest() || vm_.holds_programs;
   // Without a deadline it was paused until now.
   if (judge_ && (is_held || !runs() || (!due_ms_ && !is_checking())))
     judge_->stood_still(vm_.now_ms);

@@ -240,6 +240,7 @@ void memory_snapshot::connected() {
 }
 
 void memory_snapshot::settle() {
+  vm_.holds_programs = releases_left_ > 0;
   if (releases_left_ > 0 && stage_ == stage::idle && agent_.guest_runs() && qemu_.is_ready() &&
       !vm_.state.halted)
     release();

@@ -71,9 +71,8 @@ class disk_snapshot {
     std::function<void(bool still)> stand_still;  // or go on; empty: it does not run
     std::function<std::uint64_t()> now_ms;
     guest_agent* agent = nullptr;  // the channel to it, whether there is one or not
-    /// Saves what else is of that moment, while the guest stands still, and holds it for that
-    /// by itself. Then nothing is frozen.
-    /// Calls back once, unless the snapshot is gone by then.
+    /// Of a guest that stands still, since its memory was saved: lets it go on once the disks are
+    /// taken. Calls back once, with that memory, unless the snapshot is gone by then.
     std::function<void(std::function<void(tl::expected<saved_memory, error>)>)> save_memory = {};
   };
 
