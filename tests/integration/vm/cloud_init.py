@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The real cloud-init and the real agent in a Debian guest: it is who it was told to be, lets in who may,
-holds its file systems still for a snapshot, and uses a processor that it gets while it runs.
+holds its file systems still for a snapshot, and uses a processor that it gets while it runs. Copies of its memory are
+machines of their own.
 
 Emulated, it takes minutes, most of them waiting for the guest. The image is made of Debian's packages by
 mmdebstrap, once, and kept in ~/.cache/blixard/debian ($XDG_CACHE_HOME).
@@ -17,8 +18,10 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import lan  # noqa: E402
 from console_test import Client  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
+from identity_test import RANDOM, answers, has_begun, says  # noqa: E402
 
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
 IMAGE = CACHE / "blixard" / "debian"
@@ -29,6 +32,11 @@ BOOT_SECONDS = 900  # emulated, on a machine that does other things too
 ANSWER_SECONDS = 20
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f me"
 
+# A line each: host name, machine-id, the key that sshd offers at $0 and the one on the disk, addresses, random bytes.
+WHO = f"""hostname; cat /etc/machine-id
+ssh-keyscan -T {BOOT_SECONDS} -t ed25519 $0 | cut -d' ' -f3; cut -d' ' -f2 /etc/ssh/ssh_host_ed25519_key.pub
+echo $(ip -4 -o addr show eth0 | awk -F'[ /]+' '{{print $4}}'); {RANDOM}"""
+HAS_LEASE = "until grep -qsx ADDRESS=$0 /run/systemd/netif/leases/*; do sleep 0.5; done"
 
 # Only what is asked for: no search for the sources of other clouds, and nothing else that takes a minute here.
 SETTINGS = "datasource_list: [NoCloud]\nssh_genkeytypes: [ed25519]\nlocale: false\n"
@@ -80,6 +88,12 @@ def make_image():
         made.write_text(recipe)
 
 
+def setUpModule():
+    lan.need("nft", "busybox")
+    make_image()  # which needs the outside
+    lan.enter()
+
+
 class Talk(Client):
     def says(self, text, answer):
         """Types it, again and again where nobody answers: `login` drops what comes before it is
@@ -110,13 +124,12 @@ class CloudInit(Case):
         )
 
     def test_a_guest_sets_itself_up_once_and_lets_its_user_in(self):
-        make_image()
         secret = subprocess.run(
             ["openssl", "passwd", "-6", "open sesame"], capture_output=True, text=True, check=True
         ).stdout.strip()
         key = self.folder / "me.pub"
         key.write_text(KEY + "\n")
-        cluster = self.cluster(1, "--backend", "qemu")
+        cluster = self.cluster(1, "--backend", "qemu", "--network", "routed")
         cluster.ok("image", "add", "debian", "--on-node", str(IMAGE / "root.img"))
         cluster.ok(
             "vm", "create", "web", "--memory", "512M", "--kernel", str(IMAGE / "vmlinuz"),
@@ -137,6 +150,7 @@ class CloudInit(Case):
         uuid = cluster.ok("vm", "show", "web")["uuid"]
         self.assertIn(uuid, seen)
         self.assertTrue(cluster.ok("snapshot", "create", "web", "before")["frozen"])
+        self.has_copies_of_their_own(cluster)
         self.assertIsNone(cluster.ok("vm", "set", "web", "--vcpus", "2")["runs_as"])
         guest.says("echo now $(nproc)\n", rb"\nnow 2\r|\rnow 2\r")
         cluster.ok("vm", "restart", "web")
@@ -144,6 +158,26 @@ class CloudInit(Case):
         self.logs_in(guest)
         seen = guest.says("ls /var/lib/cloud/instances; echo on''ce\n", rb"\nonce\r")
         self.assertEqual(re.findall(r"[0-9a-f]{8}-[0-9a-f-]{27}", seen), [uuid])
+
+    def has_copies_of_their_own(self, cluster):
+        says(cluster, "web", "systemctl start systemd-networkd")
+        address = cluster.ok("vm", "show", "web")["nics"][0]["address"]
+        answers(address)
+        known = [says(cluster, "web", WHO, address).splitlines()]
+        cluster.ok("snapshot", "create", "web@warm", "--memory", timeout=BOOT_SECONDS)
+        for name in ("one", "two"):
+            cluster.ok("vm", "create", name, "--image", "web@warm", timeout=BOOT_SECONDS)
+            shown = has_begun(cluster, name)
+            self.assertEqual(shown["warm"]["state"], "warm", shown["warm"])
+            address = shown["nics"][0]["address"]
+            answers(address)
+            says(cluster, name, HAS_LEASE, address)
+            known.append(says(cluster, name, WHO, address).splitlines())
+            host, _, offered, key, addresses, _ = known[-1]
+            self.assertEqual((host, offered, addresses), (name, key, address))
+            cluster.ok("vm", "delete", name, "--force", timeout=BOOT_SECONDS)
+        for of_all in zip(*known, strict=True):
+            self.assertEqual(len(set(of_all)), 3, of_all)
 
     def logs_in(self, guest):
         guest.says("alice\n", rb"Password:")
