@@ -1,12 +1,14 @@
-// Seeds with `hardware`: hosts differ in firmware, swtpm and devices, and a few VMs ask for these,
-// and for a CD. Their owner gives commands without looking whether they can work: it is for the
-// state to refuse them. hardware_model.hpp checks the state; here is checked what runs.
+// Seeds with `hardware`: hosts differ in firmware, swtpm, devices and QEMU, and a few VMs ask for
+// these, for a CD, or to begin from a saved memory. Their owner gives commands without looking
+// whether they can work: it is for the state to refuse them. hardware_model.hpp checks the state;
+// here is checked what runs.
 #include <algorithm>
 #include <array>
 #include <string>
 
 #include "messages/proto.hpp"
 #include "messages/vm_copies.hpp"
+#include "messages/vm_warm.hpp"
 #include "tests/sim/driver.hpp"
 #include "tests/sim/failure.hpp"
 #include "tests/sim/hardware_model.hpp"
@@ -16,6 +18,8 @@ namespace {
 
 constexpr std::uint64_t pcs = 4;
 constexpr const char* cd_name = "setup";
+constexpr const char* template_name = "template";
+constexpr std::uint64_t disk_bytes = 1ULL << 20;
 
 /// 16 bytes
 std::string drawn_name(const char* seven, dice& chance) {
@@ -35,10 +39,14 @@ pb::VmSpec drawn_hardware(dice& chance) {
 
 void create_pc(const std::string& name, dice& chance, pb::VmCreate& out) {
   auto& spec = *out.mutable_spec();
-  spec = drawn_hardware(chance);
+  const bool is_copy = chance.one_in(3);
+  if (is_copy)
+    spec.set_image(template_name);
+  else
+    spec = drawn_hardware(chance);
   spec.set_name(name);
   spec.set_backend(pb::BACKEND_QEMU);
-  if (chance.one_in(2)) spec.set_disk_bytes(1ULL << 20);
+  if (is_copy || chance.one_in(2)) spec.set_disk_bytes(disk_bytes);
   if (spec.disk_bytes() != 0 || is_uefi(spec) || spec.tpm())
     spec.set_copies(chance.one_in(3) ? 1 : 2);
   out.set_uuid(drawn_name("machine", chance));
@@ -94,6 +102,31 @@ pb::Command change_cd(node_id host, dice& chance) {
   return c;
 }
 
+/// The snapshot with a memory comes and goes as the CD does. Its source is any VM that is there.
+pb::Command change_template(node_id host, const pb::Vm& source, dice& chance) {
+  pb::Command c;
+  if (chance.one_in(4)) {
+    c.set_image_delete(template_name);
+    return c;
+  }
+  c.mutable_image_add()->set_node(host.value());
+  auto& image = *c.mutable_image_add()->mutable_image();
+  image.set_name(template_name);
+  image.mutable_source()->set_vm_id(source.id());
+  auto& memory = *image.mutable_memory();
+  memory.set_vcpus(source.spec().vcpus());
+  memory.set_memory_bytes(source.spec().memory_bytes());
+  memory.set_qemu(equipment_of(host).qemu);
+  memory.set_prepared(!chance.one_in(8));
+  for (auto* file : {image.add_files(), image.add_memory_files(), image.add_memory_files()}) {
+    file->set_hash(drawn_name("a-saved", chance) + std::string(16, 'h'));
+    file->set_bytes(disk_bytes);
+    file->set_disk_bytes(disk_bytes);
+    file->set_format("raw");
+  }
+  return c;
+}
+
 /// What the VM's guard says next about its copies; nothing: all is said.
 pb::Command word_of_guard(const pb::Vm& vm, bool ends) {
   if (!is_copied(vm)) return {};
@@ -127,6 +160,7 @@ std::shared_ptr<const pb::Node> driver::offered() const {
   node->mutable_qemu()->set_uefi(owns.uefi);
   node->mutable_qemu()->set_secure_boot(owns.secure_boot);
   node->mutable_qemu()->set_swtpm(owns.swtpm);
+  node->mutable_qemu()->set_version(owns.qemu);
   for (const auto& name : owns.devices) node->add_devices()->set_name(name);
   return node;
 }
@@ -135,6 +169,7 @@ std::shared_ptr<const pb::Node> driver::offered() const {
 bool driver::starts_pc(const pb::Vm& vm) {
   if (vm.desired() != pb::DESIRED_RUNNING || is_leaving(vm)) return false;
   expect_equipment(where_.id, vm.spec());
+  if (where_.generation == 0) common_.hardware_checks->starts(where_.id, vm);
   std::erase_if(where_.device_users, [&](const auto& use) { return use.second == vm.id(); });
   for (const auto& device : vm.spec().devices()) {
     auto& user = where_.device_users[device];
@@ -167,6 +202,10 @@ void driver::look_after_pc(const pb::Vm& vm) {
   one.set_backend(pb::BACKEND_QEMU);
   one.set_phase(phase);
   one.set_gone(is_deleted);
+  if (is_to_start_warm(vm) && !ends) {
+    one.mutable_warm()->set_planned_index(vm.warm().planned_index());
+    one.mutable_warm()->set_warm(!world_.chance().one_in(4));
+  }
   tell(c);
 }
 
@@ -182,6 +221,11 @@ void driver::own_pc(const std::string& name) {
     c.mutable_vm_move()->set_name(name);
     c.mutable_vm_move()->set_to(any_ready_node());
     c.mutable_vm_move()->set_cold(true);
+  } else if (chance.one_in(4)) {
+    c = change_template(where_.id, *vm, chance);
+  } else if (vm->has_warm() && vm->phase() == pb::PHASE_STOPPED && chance.one_in(2)) {
+    c.mutable_snapshot_restore()->set_vm(name);
+    c.mutable_snapshot_restore()->set_image(template_name);
   } else if (chance.one_in(vm->phase() == pb::PHASE_STOPPED ? 2 : 5)) {
     change_pc(*vm, chance, *c.mutable_vm_set());
   } else {

@@ -5,6 +5,7 @@
 
 #include "messages/firmware.hpp"
 #include "messages/proto.hpp"
+#include "messages/vm_warm.hpp"
 #include "tests/sim/failure.hpp"
 
 namespace blixard::sim {
@@ -52,7 +53,7 @@ equipment equipment_of(node_id host) {
     case 2:
       return {.uefi = true, .secure_boot = false, .swtpm = true, .devices = {"dongle"}};
     case 3:
-      return {.uefi = true, .secure_boot = true, .swtpm = false, .devices = {"gpu"}};
+      return {.uefi = true, .secure_boot = true, .swtpm = false, .devices = {"gpu"}, .qemu = "8.0"};
     default:
       return {};
   }
@@ -87,6 +88,20 @@ void hardware_model::applied(const entry& e, const state::machine& after) {
     if (is_firmware(loose->disk())) throw failure(firmware_check, "one has outlived its VM");
   check_removals(e, after, found);
   disks_ = std::move(found);
+}
+
+void hardware_model::starts(node_id host, const pb::Vm& vm) {
+  const auto wrong = [&](const std::string& how) {
+    return failure("warm starts",
+                   vm.spec().name() + " is to start warm on node " + to_string(host) + how);
+  };
+  if (is_to_start_warm(vm) && vm.warm().memory().qemu() != equipment_of(host).qemu)
+    throw wrong(", with a memory of QEMU " + vm.warm().memory().qemu());
+  for (const auto& disk : vm.disks()) {
+    auto& hosts = written_on_[disk.id()];
+    hosts.insert(host);
+    if (is_to_start_warm(vm) && hosts.size() > 1) throw wrong(", but its disk was used elsewhere");
+  }
 }
 
 void hardware_model::check_firmware_disk(const pb::Vm& vm, firmware_disks& found) const {

@@ -6,6 +6,8 @@
 //   firmware disk       a VM that needs one has one, wherever its other disks are, and the same for
 //                       life, also in the trash; then its nodes are told to remove it
 //   CDs exist           what is in a drive is an image, and the same that was put in
+//   warm starts         no node is told to load a memory of another QEMU, or onto a disk that a
+//                       guest has had on another node: only that one could know it
 #pragma once
 
 #include <cstdint>
@@ -25,6 +27,7 @@ struct equipment {
   bool secure_boot = false;
   bool swtpm = false;
   std::set<std::string> devices{};
+  std::string qemu = "7.2";
 };
 [[nodiscard]] equipment equipment_of(node_id host);
 /// Throws `failure` where that host lacks something for the VM.
@@ -37,6 +40,8 @@ class hardware_model {
  public:
   /// Any node has applied that entry; the first one counts. Throws `failure`.
   void applied(const entry& e, const state::machine& after);
+  /// That host starts the VM as it knows it. Throws `failure`.
+  void starts(node_id host, const pb::Vm& vm);
 
  private:
   using firmware_disks = std::map<std::uint64_t, pb::Disk>;  // by VM
@@ -46,7 +51,8 @@ class hardware_model {
                       const firmware_disks& left) const;
 
   log_index last_;
-  firmware_disks disks_;  // behind that entry
+  firmware_disks disks_;                                 // behind that entry
+  std::map<std::string, std::set<node_id>> written_on_;  // by the id of a disk
 };
 
 }  // namespace blixard::sim
