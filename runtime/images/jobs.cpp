@@ -467,8 +467,30 @@ tl::expected<pb::Image, error> jobs::take_snapshot(job& j) const {
   return tl::unexpected(done.error());
 }
 
+namespace {
+
+/// QEMU reserves space for the holes of a disk that it copies. Once that has been read it counts as
+/// data, and is written into each disk that is made of the file.
+void free_reserved_space(const std::string& path) {
+  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CLOEXEC)};
+  const off_t size = ::lseek(fd.get(), 0, SEEK_END);
+  for (off_t hole = 0; hole < size;) {
+    hole = ::lseek(fd.get(), hole, SEEK_HOLE);
+    if (hole < 0 || hole >= size) return;
+    const off_t data = ::lseek(fd.get(), hole, SEEK_DATA);
+    if (data < 0 && errno != ENXIO) return;
+    const off_t end = data < 0 ? size : data;
+    if (::fallocate(fd.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, hole, end - hole) != 0)
+      return;
+    hole = end;
+  }
+}
+
+}  // namespace
+
 /// The copy of a disk becomes a file of that image.
 checked jobs::keep(job& j, const vm::snapshot_disk& disk, pb::Image& image) const {
+  free_reserved_space(disk.file);
   std::string hash;
   if (image.name().empty()) {
     hash = bytes_of_hex(id_text(j.wanted.id())) + static_cast<char>(image.files_size());
