@@ -65,7 +65,7 @@ def at_once(count: int, work: Callable[[int], T]) -> list[T]:
 
 
 def median_of(starts: Sequence[Start]) -> Report:
-    return Start(*map(statistics.median, zip(*starts)))._asdict()
+    return {name: statistics.median(getattr(one, name) for one in starts) for name in Start._fields}
 
 
 # ---------------------------------------------------------------- QEMU by hand
@@ -137,7 +137,8 @@ class ByHand:
                 return runs, time.monotonic() - begun, qemu.process.pid
 
             runs, answers, pids = zip(*at_once(count, one))
-            return Start(max(runs), max(answers), statistics.mean(map(pss_mib, pids)))
+            start = Start(max(runs), max(answers), statistics.mean(map(pss_mib, pids)))
+        return start
 
 
 # ---------------------------------------------------------------- ours
