@@ -141,6 +141,17 @@ void name_files_of(const at_work& w, const pb::VmCreate& create, pb::Vm& vm) {
   make_disks(vm, drawn ? create.disk_id() : std::string{});
 }
 
+/// Of a VM that is put back from a backup: as much of the former one's as nobody else has.
+void take_identity(const returning_vm& former, const pb::Restored& had, pb::Vm& vm) {
+  former.take_hardware_addresses(vm);
+  if (former.is_same_machine(vm.spec().tenant())) {
+    vm.set_uuid(had.uuid());
+    vm.set_booted(true);
+  } else if (vm.spec().has_first_boot()) {  // a new machine to its guest, which would do it again
+    vm.mutable_spec()->mutable_first_boot()->clear_user_data();
+  }
+}
+
 }  // namespace
 
 bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* coming, pb::Vm& vm,
@@ -208,13 +219,7 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
   give_firmware_disk(w, vm);
   if (!returns)
     return coming != nullptr || plan_warm_start(w, vm, image, warmth{create.cold()}, answer);
-  former.take_hardware_addresses(vm);
-  if (former.is_same_machine(spec.tenant())) {
-    vm.set_uuid(create.restored().uuid());
-    vm.set_booted(true);
-  } else if (spec.has_first_boot()) {  // a new machine to its guest, which would do it all again
-    spec.mutable_first_boot()->clear_user_data();
-  }
+  take_identity(former, create.restored(), vm);
   return true;
 }
 
