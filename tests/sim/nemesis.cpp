@@ -100,6 +100,13 @@ void world::operate(member& m, fault f) {
   f == fault::transfer ? hand_over() : change_membership();
 }
 
+void world::hit_disk(member& m, fault f) {
+  if (f == fault::sync_error) return fail_sync(m);
+  if (f == fault::disk_full) return fill_disk(m);
+  if (f != fault::power_call) return spoil(m, f);
+  if (!m.where.spoiled) m.where.disk.lose_power_in(1 + dice_.below(10));
+}
+
 void world::strike(fault f) {
   auto* m = anybody_up();
   if (m == nullptr) return;
@@ -112,16 +119,13 @@ void world::strike(fault f) {
     case fault::lease_edge:
       return f == fault::lease_edge ? cut_at_the_edge() : cut_links(f);
     case fault::power_call:
-      return m->where.spoiled ? void() : m->where.disk.lose_power_in(1 + dice_.below(10));
     case fault::sync_error:
-      return fail_sync(*m);
     case fault::disk_full:
-      return fill_disk(*m);
     case fault::rot_log:
     case fault::rot_snapshot:
     case fault::lost_write:
     case fault::misdirected:
-      return spoil(*m, f);
+      return hit_disk(*m, f);
     case fault::clock_jump:
       return jump_clock(*m);
     case fault::crash:

@@ -198,6 +198,7 @@ class world final : public host {
   void stop(member& m, bool power);
   void end_process(member& m);
   void operate(member& m, fault f);
+  void hit_disk(member& m, fault f);
   void stop_soon(member& m);
   void change_failover(member& m);
   void cut_links(fault f);
