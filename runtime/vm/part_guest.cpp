@@ -31,12 +31,13 @@ tl::unexpected<error> not_yet(error e) {
   return tl::unexpected(std::move(e));
 }
 
-/// Of the default guest that is known: scripts/guest leaves a file beside the kernel.
-bool is_made_without_agent(const launch_plan& plan) {
+/// Of the default guest that is known: scripts/guest leaves a file beside the kernel. A job is made
+/// to be used at once. Of any other guest it is better to say now that it has none.
+bool should_have_agent(const pb::VmSpec& spec, const launch_plan& plan) {
   const auto flag = std::ranges::find(plan.argv, "-kernel");
-  if (plan.ready_text.empty() || plan.argv.end() - flag < 2) return false;
+  if (plan.ready_text.empty() || plan.argv.end() - flag < 2) return is_job(spec);
   std::error_code unknown;
-  return !std::filesystem::exists(std::filesystem::path{flag[1]}.parent_path() / "agent", unknown);
+  return std::filesystem::exists(std::filesystem::path{flag[1]}.parent_path() / "agent", unknown);
 }
 
 tl::expected<void, error> check_order(const pb::GuestExec& order) {
@@ -181,8 +182,8 @@ void guest_errands::tell(run& one) {
 }
 
 bool guest_errands::agent_may_come() const {
-  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_comes_ms &&
-         !is_made_without_agent(vm_.plan);
+  return runs_since_ms_ != 0 && vm_.now_ms < runs_since_ms_ + agent_comes_ms && vm_.wanted &&
+         should_have_agent(vm_.wanted->spec(), vm_.plan);
 }
 
 void guest_errands::settle() {
