@@ -147,7 +147,7 @@ class Ours:
     def __init__(self, cluster: Cluster, boots: Sequence[str]) -> None:
         self.cluster, self.data = cluster, cluster[0].data
         self.boots = (*boots, "--memory", MEMORY, "--disk", str(DISK_BYTES))
-        self.cold = self.timed(["base"], self.boots)
+        self.cold = self.timed(["base"], (*self.boots, "--ttl", "1d"))  # for the agent of a job `vm exec` waits
         self.cpu = cluster.ok("vm", "show", "base")["cpu"]["model"]
         cluster.ok("snapshot", "create", "base@warm", "--memory", timeout=PATIENCE)
         cluster.ok("vm", "stop", "base", "--force")
