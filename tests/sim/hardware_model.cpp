@@ -75,6 +75,8 @@ void expect_equipment(node_id host, const pb::VmSpec& vm) {
 void hardware_model::applied(const entry& e, const state::machine& after) {
   if (e.index <= last_) return;
   last_ = e.index;
+  if (pb::Command c; parse(c, e.data) && c.has_snapshot_restore())  // all of its disks are new
+    if (const auto vm = after.vm("default", c.snapshot_restore().vm())) disks_.erase(vm->id());
   firmware_disks found;
   std::map<std::pair<std::uint64_t, std::string>, std::string> users;
   for (const auto& vm : after.vms_after({}, SIZE_MAX)) {
