@@ -1,9 +1,10 @@
 # Three nodes of Blixard against three of Debian's etcd. Without gRPC there is no load generator for
 # etcd, and the comparison says so (compare.py exits with 77, which ctest counts as skipped).
-pkg_check_modules(GRPC IMPORTED_TARGET grpc++)
+# Not by pkg-config, which needs 20 s for the many parts of Abseil.
+find_library(GRPC_CPP_LIBRARY grpc++)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin)
 set(etcd_load none)
-if(GRPC_FOUND AND GRPC_CPP_PLUGIN)
+if(GRPC_CPP_LIBRARY AND GRPC_CPP_PLUGIN)
   set(stem ${CMAKE_CURRENT_BINARY_DIR}/etcd_kv)
   add_custom_command(OUTPUT ${stem}.pb.cc ${stem}.pb.h ${stem}.grpc.pb.cc ${stem}.grpc.pb.h
     COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR}
@@ -13,7 +14,7 @@ if(GRPC_FOUND AND GRPC_CPP_PLUGIN)
   add_library(etcd_kv_proto STATIC ${stem}.pb.cc ${stem}.grpc.pb.cc)
   target_include_directories(etcd_kv_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
   target_compile_options(etcd_kv_proto PRIVATE -w)
-  target_link_libraries(etcd_kv_proto PUBLIC protobuf::libprotobuf PkgConfig::GRPC)
+  target_link_libraries(etcd_kv_proto PUBLIC protobuf::libprotobuf ${GRPC_CPP_LIBRARY} grpc gpr absl_synchronization)
   add_executable(etcd_load etcd_load.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
   target_link_libraries(etcd_load PRIVATE etcd_kv_proto nlohmann_json::nlohmann_json)
   set(etcd_load $<TARGET_FILE:etcd_load>)
