@@ -9,7 +9,7 @@ blixard_test(vm_test
 
 blixard_test(vm_move_test SOURCES move_test.cpp LINK blixard_vm)
 
-blixard_test(vm_warm_test SOURCES warm_test.cpp LINK blixard_vm)
+blixard_test(vm_warm_start_test SOURCES warm_test.cpp LINK blixard_vm)
 
 blixard_test(vm_uefi_test SOURCES uefi_test.cpp LINK blixard_vm)
 blixard_test(vm_viewers_test SOURCES screen_test.cpp LINK blixard_vm)
@@ -17,7 +17,7 @@ blixard_test(vm_viewers_test SOURCES screen_test.cpp LINK blixard_vm)
 blixard_test(vm_agent_test SOURCES agent_test.cpp health_test.cpp
   LINK blixard_vm nlohmann_json::nlohmann_json)
 
-blixard_test(vm_identity_test SOURCES guest_identity_test.cpp LINK blixard_vm nlohmann_json::nlohmann_json)
+blixard_test(vm_guest_identity_test SOURCES guest_identity_test.cpp LINK blixard_vm nlohmann_json::nlohmann_json)
 
 blixard_test(vm_supervisor_test SOURCES succession_test.cpp supervisor_test.cpp
   LINK blixard_vm TIMEOUT 300)
