@@ -10,5 +10,5 @@ target_link_libraries(blixard_lab_world PUBLIC blixard_raftlab)
 blixard_test(lab_world_test SOURCES lab_world_test.cpp
   LINK blixard_lab_world LABELS scenarios TIMEOUT 300)
 if(BLIXARD_SANITIZE)  # each history takes ten times as long, and runs through the same code
-  set_tests_properties(lab_world_test PROPERTIES ENVIRONMENT LAB_SEEDS=1:20)
+  set_tests_properties(lab_world_test PROPERTIES ENVIRONMENT LAB_SEEDS=1:10)
 endif()

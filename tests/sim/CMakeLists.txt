@@ -27,14 +27,15 @@ endif()
 add_executable(blixard-sim main.cpp ${sim_heap})
 target_link_libraries(blixard-sim PRIVATE blixard_sim)
 
-add_test(NAME sim_smoke COMMAND blixard-sim --seed 1 --seeds 200 --ops 500 --quiet)
-set_tests_properties(sim_smoke PROPERTIES LABELS "sim" TIMEOUT 600)
-
-# The same seed gives the same history in every process; .ci/run compares two compilers' builds.
-add_test(NAME sim_same_hash COMMAND bash -c
-  "cmp <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500) \
-       <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500)")
-set_tests_properties(sim_same_hash PROPERTIES LABELS "sim" TIMEOUT 300)
+# With sanitizers .ci/run has these 200 seeds, and compares their histories with those of the release build.
+if(NOT BLIXARD_SANITIZE)
+  add_test(NAME sim_smoke COMMAND blixard-sim --seed 1 --seeds 200 --ops 500 --quiet)
+  # The same seed gives the same history in every process.
+  add_test(NAME sim_same_hash COMMAND bash -c
+    "cmp <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500) \
+         <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500)")
+  set_tests_properties(sim_smoke sim_same_hash PROPERTIES LABELS "sim" TIMEOUT 600)
+endif()
 
 # Planted bugs: the same sources once more, where runtime/base/planted.hpp can make them wrong. Only in
 # release builds: sanitizers and clang-tidy would see the same code twice.

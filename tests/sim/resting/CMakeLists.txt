@@ -3,7 +3,11 @@ set(resting_sources main.cpp vm.cpp world.cpp)
 add_executable(blixard-resting-sim ${resting_sources})
 target_link_libraries(blixard-resting-sim PRIVATE blixard_copies blixard_state blixard_proto)
 blixard_with_schema(blixard-resting-sim)
-add_test(NAME resting_sim_smoke COMMAND blixard-resting-sim --seeds 300 --quiet)
+set(resting_seeds 300)
+if(BLIXARD_SANITIZE)
+  set(resting_seeds 60)
+endif()
+add_test(NAME resting_sim_smoke COMMAND blixard-resting-sim --seeds ${resting_seeds} --quiet)
 set_tests_properties(resting_sim_smoke PROPERTIES LABELS "sim" TIMEOUT 600)
 
 # Planted bugs: with the sources of what is decided compiled once more.

@@ -18,7 +18,8 @@ constexpr auto chunk_bytes = chunk_max_bytes;
 
 std::shared_ptr<const snapshot> make(std::size_t bytes, std::uint64_t index = 7, char salt = 'a') {
   std::string text;
-  while (text.size() < bytes) text += std::to_string(text.size()) + salt;
+  text.reserve(bytes);
+  while (text.size() < bytes) text.append(std::to_string(text.size())).append(500, salt);
   text.resize(bytes);
   return std::make_shared<const snapshot>(
       snapshot{log_index{index}, term{2}, {}, slice::copy_of(text)});

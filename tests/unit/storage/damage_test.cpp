@@ -8,22 +8,13 @@
 
 #include "messages/limits.hpp"
 #include "runtime/storage/meta.hpp"
+#include "tests/unit/sanitized.hpp"
 #include "tests/unit/storage/support.hpp"
 
 namespace blixard::storage::test {
 namespace {
 
-#ifdef __has_feature  // clang
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-#define BLIXARD_SLOW_BUILD
-#endif
-#endif
-#if defined(BLIXARD_SLOW_BUILD) || defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
-constexpr std::uint64_t stride = 101;  // of the exhaustive loops: sanitizers are slow
-#else
-constexpr std::uint64_t stride = 1;
-#endif
-
+constexpr std::uint64_t stride = is_sanitized ? 101 : 1;  // of the exhaustive loops
 constexpr std::uint64_t sector = limits::sector_bytes;
 
 /// Three segments with 260 entries in about 80 KiB, term and vote, all durable.
