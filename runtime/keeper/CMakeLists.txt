@@ -1,5 +1,5 @@
 # The keeper runs in guests: it takes none of this build's options and libraries, and the node has it as bytes.
-set(sources hold.cpp links.cpp main.cpp system.cpp)
+set(sources hold.cpp links.cpp main.cpp script.cpp system.cpp)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
   add_custom_command(OUTPUT keeper
@@ -7,7 +7,7 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
       -I${CMAKE_SOURCE_DIR} -U_FORTIFY_SOURCE -ffreestanding -fno-exceptions -fno-rtti -fno-stack-protector -fno-pie
       -fno-strict-aliasing -fno-asynchronous-unwind-tables -nostdlib -static -s
       -Wl,--build-id=none,-z,noseparate-code,-z,noexecstack ${sources} -o keeper
-    DEPENDS ${sources} hold.hpp links.hpp order.hpp system.hpp VERBATIM)
+    DEPENDS ${sources} hold.hpp links.hpp order.hpp script.hpp system.hpp VERBATIM)
 else()
   add_custom_command(OUTPUT keeper COMMAND ${CMAKE_COMMAND} -E touch keeper VERBATIM)
 endif()

@@ -45,7 +45,7 @@ long pen_up(const text& group, long agent) {
   const text to{group, pen};
   long found = 0;
   each_process(group, [&](long pid) {
-    if (found < 0 || pid == agent || pid == self || is_of_kernel(pid)) return;
+    if (found < 0 || pid == agent || call(__NR_getsid, pid) == self || is_of_kernel(pid)) return;
     if (found == 0) call(__NR_mkdir, to.c_str(), 0755);
     const long result = move_to(to, pid);
     found = result < 0 ? result : found + 1;

@@ -1,5 +1,5 @@
-// Holds all programs of the guest still, but for its agent and the keeper, by the freezer of
-// control groups: unlike with SIGSTOP no parent is told, so shells keep their jobs.
+// Holds all programs of the guest still, but for its agent and the keeper's session, by the
+// freezer of control groups: unlike with SIGSTOP no parent is told, so shells keep their jobs.
 //
 //   /  ─┬─ init.scope                    frozen, as all beside the way to the agent's group
 //       └─ system.slice ─┬─ ssh.service  frozen

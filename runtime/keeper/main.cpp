@@ -19,13 +19,11 @@
 #include "runtime/keeper/hold.hpp"
 #include "runtime/keeper/links.hpp"
 #include "runtime/keeper/order.hpp"
+#include "runtime/keeper/script.hpp"
 #include "runtime/keeper/system.hpp"
 
 namespace blixard::keeper {
 namespace {
-
-constexpr const char* output_path = "/dev/.blixard/output";  // of the script
-constexpr int anew = O_RDWR | O_CREAT | O_TRUNC;
 
 holder programs;  // too large for the stack
 
@@ -65,108 +63,66 @@ failure set_clock(std::uint64_t unix_ms) {
   return unless(call(__NR_clock_settime, 0, &now), "set its clock");
 }
 
-enum reaction : std::uint64_t { as_usual = 0, ignore = 1 };
-
-void on_broken_pipe(reaction what) {
-  constexpr int broken_pipe = 13;
-  const std::array<std::uint64_t, 4> action{what};
-  call(__NR_rt_sigaction, broken_pipe, &action, 0, sizeof action[0]);
-}
-
-/// Of what fails, the reason is the last line that it has printed.
-failure run(const char* const* argv) {
-  const file output{output_path, anew | O_APPEND};
-  const long child = call(__NR_fork);
-  if (child < 0) return unless(child, "start /bin/sh");
-  if (child == 0) {
-    const char* const environment[] = {
-        "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", nullptr};
-    for (const int to : {1, 2}) call(__NR_dup2, output.fd(), to);
-    call(__NR_umask, 022);
-    on_broken_pipe(as_usual);
-    write_file(text{"/proc/self/oom_score_adj"}, "0");
-    call(__NR_execve, argv[0], argv, environment);
-    call(__NR_exit, 127);
-  }
-  int status = -1;
-  while (call(__NR_wait4, child, &status, 0, 0) == -EINTR) continue;
-  if (status == 0) return {};
-  constexpr int from_end = 2;
-  if (call(__NR_lseek, output.fd(), -400, from_end) < 0) call(__NR_lseek, output.fd(), 0, 0);
-  const auto end = output.read();
-  std::string_view last = "/bin/sh has failed";
-  for (auto rest = end.view(); !rest.empty();)
-    if (const auto line = take_until(rest, '\n'); !line.empty()) last = line;
-  return failure{last};
-}
-
 class keeper {
  public:
-  keeper(const order& source, const char* script) : source_(source), script_(script) {}
+  explicit keeper(const order& source) : source_(source) {}
 
-  [[nodiscard]] failure hold(long agent);
+  [[nodiscard]] failure hold(long agent, const char* renew_sh);
   /// Returns when the programs may go on.
   void wait(const file& orders, const file& answer);
 
  private:
-  [[nodiscard]] failure renew(const order& copy) const;
+  [[nodiscard]] failure renew(const order& copy);
   [[nodiscard]] bool is_source() const {
     return !is_copy_ && machine_now().view() == machine_.view();
   }
 
   const order& source_;
-  const char* const script_;
+  script script_;
   const text machine_ = machine_now();
   bool is_copy_ = false;
   std::array<guest_link, links_max> links_;
 };
 
-failure keeper::hold(long agent) {
+failure keeper::hold(long agent, const char* renew_sh) {
   for (std::size_t i = 0; i < source_.link_count; ++i) {
     links_[i] = find_link(source_.links[i].mac);
     if (links_[i].index == 0)
       return failure{"it has no link with the hardware address ", text_of(source_.links[i].mac)};
   }
+  if (const auto wrong = script_.start(renew_sh); !wrong.empty()) return wrong;
   call(__NR_sync);  // for copies that boot. Not later: a file system may be a program
   return programs.hold(agent);
 }
 
-failure keeper::renew(const order& copy) const {
+failure keeper::renew(const order& copy) {
   if (copy.link_count != source_.link_count)
     return failure{"it has ", long{copy.link_count}, " links, its source ",
                    long{source_.link_count}};
   if (const auto wrong = reseed(copy); !wrong.empty()) return wrong;
   if (const auto wrong = set_clock(copy.unix_ms); !wrong.empty()) return wrong;
-  std::array<text, links_max> about;
-  constexpr std::size_t fixed = 8;
+  constexpr std::size_t fixed = 4;
   const auto former_name = read_file(text{"/proc/sys/kernel/hostname"});
-  auto line = former_name.view();
-  const text former{take_until(line, '\n')};
-  std::array<const char*, fixed + links_max + 1> argv{"/bin/sh",
-                                                      "-c",
-                                                      script_,
-                                                      "renew",
-                                                      copy.hostname.data(),
-                                                      former.c_str(),
-                                                      copy.machine_id.data(),
-                                                      copy.instance_id.data()};
+  auto former = former_name.view();
+  std::array<text, fixed + links_max> lines{
+      text{copy.hostname.data()}, text{take_until(former, '\n')}, text{copy.machine_id.data()},
+      text{copy.instance_id.data()}};
   const std::string_view name{copy.hostname.data()};
   if (const long result = call(__NR_sethostname, name.data(), name.size()); result < 0)
     return unless(result, "set its host name");
   for (std::size_t i = 0; i < copy.link_count; ++i) {
     const auto changed = change_link(links_[i].index, source_.links[i], copy.links[i]);
     if (!changed.wrong.empty()) return failure{links_[i].name, ": ", changed.wrong};
-    about[i] = text{links_[i].name,
-                    " ",
-                    long{links_[i].index},
-                    " ",
-                    text_of(source_.links[i].mac),
-                    " ",
-                    text_of(copy.links[i].mac),
-                    changed.has_address ? " set" : " ask"};
-    argv[fixed + i] = about[i].c_str();
+    lines[fixed + i] = text{links_[i].name,
+                            " ",
+                            long{links_[i].index},
+                            " ",
+                            text_of(source_.links[i].mac),
+                            " ",
+                            text_of(copy.links[i].mac),
+                            changed.has_address ? " set" : " ask"};
   }
-  return run(argv.data());
+  return script_.run({lines.data(), fixed + copy.link_count});
 }
 
 void keeper::wait(const file& orders, const file& answer) {
@@ -212,16 +168,16 @@ void report(std::string_view what) {
   for (int fd = 0; fd < 3; ++fd) call(__NR_open, "/dev/null", O_RDWR);
 }
 
-void keep(const order& source, const char* script, long agent) {
+void keep(const order& source, const char* renew_sh, long agent) {
   const file lock{folder, O_RDONLY | O_DIRECTORY};
   if (!take_over(lock)) return report("they are held for something else");
   constexpr int named_pipe = 0010600;
   call(__NR_mknod, orders_path, named_pipe, 0);
   const file orders{orders_path, O_RDWR | O_NONBLOCK};
-  const file answer{answer_path, anew};
-  keeper self{source, script};
+  const file answer{answer_path, O_RDWR | O_CREAT | O_TRUNC};
+  keeper self{source};
   auto wrong = unless(orders.fd() < 0 ? orders.fd() : answer.fd(), "make its files in /dev");
-  if (wrong.empty()) wrong = self.hold(agent);
+  if (wrong.empty()) wrong = self.hold(agent, renew_sh);
   report(wrong.empty() ? done : wrong.view());
   if (wrong.empty()) self.wait(orders, answer);
   for (const char* path : {orders_path, answer_path, output_path}) call(__NR_unlink, path);
@@ -246,7 +202,7 @@ int begin(long argc, const char* const* argv) {
   const long first = call(__NR_getpid);
   if (const long child = call(__NR_fork); child != 0) return child < 0 ? 1 : 0;
   // Nothing must end it while it holds the others: not who ends the command, nor a closed pipe.
-  on_broken_pipe(ignore);
+  survive_broken_pipes();
   call(__NR_setsid);
   write_file(text{"/proc/self/oom_score_adj"}, "-1000");
   while (call(__NR_getppid) == first) sleep_ms(1);  // which would be held, too

@@ -1,13 +1,10 @@
 # shellcheck shell=sh disable=SC2015
-# The part of a copy's new identity that is in files and in the system's own services. The keeper runs it when
+# The part of a copy's new identity that is in files and in the system's own services. It gets its input when
 # entropy, clock, host name and addresses are new. All other programs are held, systemd too: they get their
 # signals when they go on. Under emulation each fork takes 50 ms or more, so the shell does what it can itself.
 #
-#   renew NAME FORMER-NAME MACHINE-ID INSTANCE-ID ["LINK INDEX FORMER-MAC MAC set|ask"]...
-#
-# Where it fails, its last line says why.
-name=$1 former=$2 id=$3 instance=$4
-shift 4
+# The input, a line each: NAME, FORMER-NAME, MACHINE-ID, INSTANCE-ID, and for each link
+# "LINK INDEX FORMER-MAC MAC set|ask". Where it fails, its last line says why.
 
 fail() {
   echo "$*"
@@ -126,6 +123,12 @@ later() {
   marks=/var/lib/cloud/instances/$instance/sem
   [ -d /var/lib/cloud/instances ] && mkdir -p "$marks" && : >"$marks/config_ssh"
 }
+
+# Here it waits while the memory is saved. In the source no input comes.
+echo waits >&3
+exec 3>&-
+read -r name && IFS= read -r former && read -r id && read -r instance || exit 1
+while read -r one; do set -- "$@" "$one"; done
 
 clients='' kinds=''
 names
