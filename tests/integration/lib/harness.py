@@ -39,15 +39,17 @@ def environment(**more):
 
 
 def eventually(what, holds, seconds=PATIENCE):
-    """Polls `holds` until it returns something true, and returns that. `what` may be a function."""
-    end = time.monotonic() + seconds
+    """Polls `holds` until it returns something true, and returns that. `what` may be a function.
+    Asking mostly starts a process, which takes the time of what is waited for: the longer, the more seldom."""
+    begun = time.monotonic()
     while True:
         result = holds()
         if result:
             return result
-        if time.monotonic() > end:
+        waited = time.monotonic() - begun
+        if waited > seconds:
             raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}")
-        time.sleep(0.05)
+        time.sleep(min(max(0.05, waited / 16), 1))
 
 
 def run(*words, stdin=None, env=None, timeout=PATIENCE):
@@ -168,12 +170,15 @@ class Node:
         command = self.command(*more)
         log.write(("$ " + shlex.join(command) + "\n").encode())
         log.flush()
+        env = {"BLIXARD_HTTP": self.http}  # released programs refuse the flag
+        if "process" in command and "qemu" not in command:
+            env["BLIXARD_QEMU"] = "none"  # asking it what it can do is most of a start
         self.process = subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=log,
-            env=environment(**{"BLIXARD_HTTP": self.http, **self.env}),  # released programs refuse the flag
+            env=environment(**{**env, **self.env}),
         )
         log.close()
         self.events = queue.Queue()
