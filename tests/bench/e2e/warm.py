@@ -5,9 +5,9 @@
 
 One node, and the default guest with its agent, 128 MiB and a disk; all guests are emulated. Ours are timed from the
 start of `vm create`, QEMU's from the start of its process, in turns, alone and many at once. A guest runs when the
-cluster says so, or when QEMU has answered `cont`. It answers when `true` has ended in it, by its agent. By hand nothing
-is renewed: such copies have the same addresses, keys and random numbers. Memory is QEMU's Pss, and with ours that of
-its guard, too. A guest that boots counts as running as soon as its QEMU does.
+cluster says so, or when QEMU has answered `cont`. It answers when its web server has sent a page: ours are asked at
+their own address after `wait vm`, the others through a port that QEMU forwards. By hand nothing is renewed: such copies
+have the same addresses, keys and random numbers. Memory is QEMU's Pss, and with ours that of its guard, too.
 
 The steps of one start are taken in rounds of their own, from when the VM's files and its link appear. The renewal is
 what is left of QEMU's time until the VM runs, after the time that QEMU takes by hand.
@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import os
 import pathlib
@@ -31,7 +32,7 @@ import tempfile
 import time
 import unittest
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from compare import Failed, Report, say
 from moves import Qemu
@@ -59,6 +60,13 @@ def pss_mib(pid: int) -> float:
     return int(found[1]) / 1024 if found else 0
 
 
+def fetch_page(host: str, port: int = 80) -> None:
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=PATIENCE)) as server:
+        server.request("GET", "/")
+        if (page := server.getresponse().read()) != b"blixard guest\n":
+            raise Failed(f"{host}:{port} has answered {page!r}")
+
+
 def at_once(count: int, work: Callable[[int], T]) -> list[T]:
     with concurrent.futures.ThreadPoolExecutor(count) as threads:
         return list(threads.map(work, range(count)))
@@ -73,20 +81,20 @@ def median_of(starts: Sequence[Start]) -> Report:
 class ByHand:
     """A template that QEMU alone has made of the same guest, and copies of it."""
 
-    def __init__(self, folder: pathlib.Path, kernel: str, initrd: str, cpu: str) -> None:
-        self.folder, self.kernel, self.initrd, self.cpu = folder, kernel, initrd, cpu
+    def __init__(self, folder: pathlib.Path, guest: pathlib.Path, cpu: str) -> None:
+        self.folder, self.guest, self.cpu = folder, guest, cpu
         folder.mkdir()
         with contextlib.ExitStack() as ends:
-            qemu, agent = self.launch(ends, "template", "on")
+            qemu = self.launch(ends, "template", "127.0.1.0", "on")
             console, until = folder / "template.console", time.monotonic() + PATIENCE
             while b"guest ready" not in console.read_bytes() and time.monotonic() < until:
                 time.sleep(0.1)
-            self.run_true(agent)
             qemu.ask("stop")
             qemu.ask("migrate", {"uri": f"exec:cat >{folder}/state"})
             self.complete(qemu)
 
-    def launch(self, ends: contextlib.ExitStack, name: str, share: str, *more: str) -> tuple[Qemu, socket.socket]:
+    def launch(self, ends: contextlib.ExitStack, name: str, host: str, share: str, *more: str) -> Qemu:
+        """Port 80 of `host`, an address of loopback, leads to the guest."""
         own = self.folder / name
         with own.with_suffix(".disk").open("wb") as disk:
             disk.truncate(DISK_BYTES)
@@ -94,46 +102,34 @@ class ByHand:
             "qemu-system-x86_64", "-machine", "q35,memory-backend=ram", "-accel", "tcg", "-cpu", self.cpu, "-m", MEMORY,
             "-object", f"memory-backend-file,id=ram,size={MEMORY},mem-path={self.folder}/ram,share={share}",
             "-nodefaults", "-no-user-config", "-display", "none", "-serial", f"file:{own}.console",
-            "-kernel", self.kernel, "-initrd", self.initrd, "-append", "console=ttyS0 panic=1 no_timer_check",
-            "-drive", f"file={own}.disk,format=raw,if=virtio", "-nic", "user,restrict=on,model=virtio-net-pci",
+            "-kernel", f"{self.guest}/vmlinuz", "-initrd", f"{self.guest}/initrd.img",
+            "-append", "console=ttyS0 panic=1 no_timer_check", "-drive", f"file={own}.disk,format=raw,if=virtio",
+            "-nic", f"user,restrict=on,model=virtio-net-pci,hostfwd=tcp:{host}:80-:80",
             "-chardev", f"socket,id=agent,server=on,wait=off,path={own}.agent", "-device", "virtio-serial-pci",
             "-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0", *more])
         ends.callback(qemu.process.wait)
         ends.callback(qemu.process.kill)
         qemu.ask("migrate-set-capabilities",
                  {"capabilities": [{"capability": one, "state": True} for one in ("events", "x-ignore-shared")]})
-        agent = ends.enter_context(socket.socket(socket.AF_UNIX))
-        agent.settimeout(PATIENCE)
-        agent.connect(f"{own}.agent")
-        return qemu, agent
+        return qemu
 
     @staticmethod
     def complete(qemu: Qemu) -> None:
         while "completed" not in qemu.statuses:
             qemu.hear()
 
-    @staticmethod
-    def run_true(agent: socket.socket) -> None:
-        with agent.makefile("rw") as line:
-            def ask(command: str, **arguments: object) -> Any:
-                print(json.dumps({"execute": command, "arguments": arguments}), file=line, flush=True)
-                return json.loads(line.readline())["return"]
-
-            pid = ask("guest-exec", path="true", **{"capture-output": True})["pid"]
-            while not ask("guest-exec-status", pid=pid)["exited"]:
-                time.sleep(0.01)
-
     def start(self, count: int) -> Start:
         with contextlib.ExitStack() as ends:
             begun = time.monotonic()
 
             def one(number: int) -> tuple[float, float, int]:
-                qemu, agent = self.launch(ends, f"copy{number}", "off", "-incoming", "defer")
+                host = f"127.0.1.{number + 1}"
+                qemu = self.launch(ends, f"copy{number}", host, "off", "-incoming", "defer")
                 qemu.ask("migrate-incoming", {"uri": f"exec:cat {self.folder}/state"})
                 self.complete(qemu)
                 qemu.ask("cont")
                 runs = time.monotonic() - begun
-                self.run_true(agent)
+                fetch_page(host)
                 return runs, time.monotonic() - begun, qemu.process.pid
 
             runs, answers, pids = zip(*at_once(count, one))
@@ -144,10 +140,9 @@ class ByHand:
 # ---------------------------------------------------------------- ours
 
 class Ours:
-    def __init__(self, cluster: Cluster, boots: Sequence[str]) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.data = cluster, cluster[0].data
-        self.boots = (*boots, "--memory", MEMORY, "--disk", str(DISK_BYTES))
-        self.cold = self.timed(["base"], (*self.boots, "--ttl", "1d"))  # for the agent of a job `vm exec` waits
+        self.cold = self.timed(["base"], ("--memory", MEMORY, "--disk", str(DISK_BYTES)))
         self.cpu = cluster.ok("vm", "show", "base")["cpu"]["model"]
         cluster.ok("snapshot", "create", "base@warm", "--memory", timeout=PATIENCE)
         cluster.ok("vm", "stop", "base", "--force")
@@ -155,8 +150,7 @@ class Ours:
 
     def timed(self, names: Sequence[str], flags: Sequence[str]) -> Start:
         def answers(number: int) -> float:
-            if self.cluster.ok("vm", "exec", names[number], "true", timeout=PATIENCE)["exit_code"] != 0:
-                raise Failed(f"`true` has failed in {names[number]}")
+            fetch_page(self.cluster.ok("wait", "vm", names[number], timeout=PATIENCE)["nics"][0]["address"])
             return time.time()
 
         begun = time.time()
@@ -218,15 +212,16 @@ def steps_of(rounds: Sequence[dict[str, float]], by_hand_s: float) -> dict[str, 
     return {**out, "qemu": by_hand_s, "renewal": ends["runs"] - last - by_hand_s}
 
 
-def measure(folder: pathlib.Path, boots: Sequence[str], many: int, times: int) -> Report:
+def measure(folder: pathlib.Path, guest: pathlib.Path, many: int, times: int) -> Report:
     import harness
-    cluster = harness.Cluster(folder, ["--backend", "qemu", "--network", "routed", "--vcpus", "128", "--memory", "16G"])
+    cluster = harness.Cluster(folder, ["--backend", "qemu", "--network", "routed", "--vcpus", "128", "--memory", "16G"],
+                              {"BLIXARD_GUEST_DIR": str(guest)})
     try:
         cluster.add()
         cluster.wait_ready()
         harness.eventually("all rules hold", lambda: cluster.ok("cluster", "status")["level"] >= 2)
-        ours = Ours(cluster, boots)
-        by_hand = ByHand(folder / "hand", boots[1], boots[3], ours.cpu)
+        ours = Ours(cluster)
+        by_hand = ByHand(folder / "hand", guest, ours.cpu)
         report: Report = {"many": many, "target": TARGET, "cold": ours.cold._asdict()}
         for size, count, rounds in (("one", 1, times), ("many", many, min(times, 3))):
             turns = [(ours.start(count), by_hand.start(count)) for _ in range(rounds)]
@@ -255,15 +250,15 @@ def main() -> int:
     options = parser_of(__doc__, "two at once, once", "ten at once, three times").parse_args()
     os.environ["BLIXARD_BIN"] = options.bin
     sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+    import guests
     import lan
-    import writing_guest
     many, times = (2, 1) if options.smoke else (10, 3) if options.quick else (50, 7)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-bench.", dir=options.dir))
     try:
         lan.need("qemu-system-x86_64", "nft")
-        boots = writing_guest.with_agent()  # which may need the outside
+        guest = guests.make(agent=True)  # which may need the outside
         lan.enter()
-        report = measure(folder, boots, many, times)
+        report = measure(folder, guest, many, times)
     except unittest.SkipTest as lacks:
         say(f"warm.py: {lacks}")
         return 77

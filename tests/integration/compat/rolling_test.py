@@ -5,13 +5,13 @@ write is acknowledged and no VM restarts, on the way there, half way back, and t
 import os
 import pathlib
 import shutil
-import subprocess
 import sys
 import threading
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main, start_ticks  # noqa: E402
 from session import Session  # noqa: E402
 
@@ -72,7 +72,7 @@ class RollingUpdate(Case):
             sleeps = ("--backend", "process", "--memory", "32M", "--command", "sleep 100000")
             cluster.ok("vm", "create", names[-1], *sleeps, "--anti-affinity", "one-each")
         if shutil.which("qemu-system-x86_64"):
-            subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+            guests.make()
             names.append("guest")
             cluster.ok("vm", "create", "guest", "--backend", "qemu", "--memory", "192M")
         for name in names:

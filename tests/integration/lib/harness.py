@@ -26,6 +26,8 @@ import unittest
 import urllib.error
 import urllib.request
 
+import guests
+
 BIN = os.environ["BLIXARD_BIN"]
 SEED = int(os.environ.get("TEST_SEED") or random.SystemRandom().randrange(1, 1 << 31))
 PATIENCE = 60  # seconds for anything that should happen soon
@@ -35,7 +37,8 @@ LOG_TAIL_LINES = 60
 def environment(**more):
     """What a started program sees: no BLIXARD_* or login of the caller, and no time lost on probing KVM."""
     clean = {k: v for k, v in os.environ.items() if not k.startswith("BLIXARD_")}
-    return {**clean, "BLIXARD_ACCEL": "tcg", "XDG_CONFIG_HOME": os.devnull, **more}
+    return {**clean, "BLIXARD_ACCEL": "tcg", "BLIXARD_GUEST_DIR": str(guests.folder()), "XDG_CONFIG_HOME": os.devnull,
+            **more}
 
 
 def eventually(what, holds, seconds=PATIENCE):

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import urllib.parse
 
+import guests
 import lan
 from harness import BIN, Cluster, Node, eventually
 from lan import sh
@@ -30,7 +31,7 @@ def ask(*words):
 def enter():
     """The test is on the LAN from here on; skips the module where that cannot be."""
     lan.need(*TOOLS)
-    sh(ROOT / "scripts/guest")  # which may need the outside
+    guests.make()  # which may need the outside
     lan.enter()
 
 
@@ -47,8 +48,7 @@ def file_of_archive(name, text, mode):
 
 def guest(folder):
     """Flags for kernel and initrd of a guest that can be asked to run something."""
-    sh(ROOT / "scripts/guest")
-    made = pathlib.Path(sh(ROOT / "scripts/guest", "--print").strip())
+    made = guests.make()
     initrd = folder / "initrd.img"
     if not initrd.exists():
         init = sh("sh", "-c", f"zcat {made}/initrd.img | cpio -i --quiet --to-stdout init")

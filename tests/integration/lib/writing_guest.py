@@ -7,15 +7,14 @@ written and synced before "done N" is printed; "found N" says what was there whe
 import contextlib
 import gzip
 import itertools
-import os
 import pathlib
 import re
 import socket
-import subprocess
 import threading
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+import guests
+
 BLOCK = 4096
 WRITER = """
 i=$(dd if=/dev/vda bs=512 count=1 2>/dev/null | tr -cd 0-9)
@@ -70,22 +69,10 @@ def _cpio(files):
     return out
 
 
-def with_agent():
-    """Makes the default guest with qemu-guest-agent, beside the usual one: what `vm create` needs to boot it."""
-    usual = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, capture_output=True, text=True).stdout
-    made = pathlib.Path(usual.strip() + "-agent")
-    subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL,
-                   env={**os.environ, "BLIXARD_GUEST_DIR": str(made)})
-    return "--kernel", str(made / "vmlinuz"), "--initrd", str(made / "initrd.img")
-
-
 def flags(folder, files=None):
     """Makes the guest in that folder: what `vm create` needs to boot it. `files`: by their names, instead
     of the one that writes records; "writer" is what its shell reads first."""
-    subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
-    guest = pathlib.Path(
-        os.environ.get("BLIXARD_GUEST_DIR") or pathlib.Path.home() / ".cache/blixard/guest"
-    )
+    guest = guests.make()
     initrd = pathlib.Path(folder) / "writing-guest.img"
     extra = _cpio(files or {"writer": WRITER.encode()})
     plain = (guest / "initrd.img").read_bytes()

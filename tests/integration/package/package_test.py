@@ -3,7 +3,6 @@
 order of their names. The guest is that of scripts/guest, emulated.
 """
 import functools
-import os
 import pathlib
 import re
 import shutil
@@ -56,10 +55,8 @@ class Service(unittest.TestCase):
         except NoMachine as why:  # nothing of the package is there yet
             raise unittest.SkipTest(f"no systemd can run here: {why}") from why
         cls.root = cls.machine.root
-        usual = subprocess.run([ROOT / "scripts/guest", "--print"], check=True, stdout=subprocess.PIPE, text=True)
-        cls.guest = usual.stdout.strip() + "-agent"  # as the service makes it
-        subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL,
-                       env={**os.environ, "BLIXARD_GUEST_DIR": cls.guest})
+        subprocess.run([ROOT / "scripts/guest", "--agent"], check=True, stdout=subprocess.DEVNULL)
+        cls.guest = subprocess.check_output([ROOT / "scripts/guest", "--print"], text=True).strip()
         # There is no mirror of Debian's there to make it from.
         (cls.root / "var/cache/blixard").mkdir()
         subprocess.run(["cp", "-r", cls.guest, cls.root / "var/cache/blixard/guest"], check=True)

@@ -43,17 +43,17 @@ class Guest(Case):
             "Description: a kernel\n"
         )
         (tree / "boot/vmlinuz-6.1.0-cloud-amd64").write_text("a kernel")
-        for module in wanted[1].split():
+        for module in [*wanted[1].split(), "virtio_console"]:
             folder = core if module == "failover" else drivers
             (folder / f"{module}.ko{suffix}").write_bytes(pack(f"module {module}".encode()))
-        deb = self.folder / "kernel.deb"
+        deb = self.folder / f"{KERNEL}_1.deb"
         made = run("dpkg-deb", "--build", "--root-owner-group", tree, deb)
         self.assertEqual(made.returncode, 0, made.stderr)
         tools = self.folder / "bin"
         tools.mkdir()
         for name, line in (
             ("apt-cache", f"echo '  Depends: {KERNEL}'"),
-            ("apt-get", f'[ "$*" = "download -qq {KERNEL}" ] && cp {deb} .'),
+            ("apt-get", f'[ "$1 $2" = "download -qq" ] && cp {self.folder}/"$3"_1.deb .'),
         ):
             (tools / name).write_text(f"#!/bin/sh\n{line}\n")
             (tools / name).chmod(0o755)
@@ -73,6 +73,27 @@ class Guest(Case):
 
     def test_is_made_of_the_kernel_of_debian_13(self):
         self.makes_a_guest("usr/lib/modules", ".xz", lzma.compress)
+
+    def test_has_the_agent_unless_that_is_not_wanted_or_not_to_be_had(self):
+        guest = self.folder / "guest"
+        env = {**self.apt_with("lib/modules", "", bytes), "BLIXARD_GUEST_DIR": guest}
+
+        def has_agent(*flags):
+            made = run(ROOT / "scripts/guest", *flags, env=env)
+            self.assertEqual(made.returncode, 0, made.stderr)
+            is_there = b"bin/qemu-ga\0" in gzip.decompress((guest / "initrd.img").read_bytes())
+            self.assertEqual((guest / "agent").exists(), is_there)
+            return is_there
+
+        self.assertIn("will have no agent", run(ROOT / "scripts/guest", env=env).stderr)
+        refused = run(ROOT / "scripts/guest", "--agent", env=env)
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("apt-get download qemu-guest-agent failed", refused.stderr)
+        (self.folder / "tree/usr/sbin").mkdir(parents=True)
+        shutil.copy("/bin/true", self.folder / "tree/usr/sbin/qemu-ga")
+        run("dpkg-deb", "--build", self.folder / "tree", self.folder / "qemu-guest-agent_1.deb")
+        steps = [[], ["--force"], [], ["--no-agent"], [], ["--agent"]]
+        self.assertEqual([has_agent(*flags) for flags in steps], [False, True, True, False, False, True])
 
     def test_lies_where_the_nodes_look_whatever_the_environment_has(self):
         home = pwd.getpwuid(os.getuid()).pw_dir

@@ -2,12 +2,12 @@
 """`vm set` changes what `vm create` took, at once or with the next start, and new VMs are made like others."""
 import pathlib
 import shutil
-import subprocess
 import sys
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 from harness import Case, eventually, main, run  # noqa: E402
 
 
@@ -67,7 +67,7 @@ class Change(Case):
 
     @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "nothing was tested: QEMU is not installed")
     def test_a_guest_has_another_address_and_kernel_with_its_next_start(self):
-        subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+        guests.make()
         self.nodes = self.cluster(1, "--backend", "qemu")
         self.nodes.ok("network", "create", "lab", "--subnet", "10.88.0.0/24")
         self.nodes.ok("vm", "create", "web", "--memory", "160M", "--ip", "10.77.3.3", "--stopped")

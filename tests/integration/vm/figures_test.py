@@ -5,7 +5,6 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 import sys
 
 import pexpect
@@ -14,6 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 sys.path.insert(0, str(ROOT / "tests/integration/cluster"))
 import tls_test  # noqa: E402
+import guests  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, fetch, main, run  # noqa: E402
 
 MIB = 1 << 20
@@ -91,9 +91,7 @@ class Guest(Case):
     def test_a_guest_says_how_much_of_its_memory_and_of_its_disk_it_uses(self):
         if shutil.which("qemu-system-x86_64") is None:
             self.skipTest("qemu-system-x86_64 is not installed")
-        made = subprocess.check_output([ROOT / "scripts/guest", "--print"], text=True).strip() + "-agent"
-        subprocess.run([ROOT / "scripts/guest", "--agent"], env=environment(BLIXARD_GUEST_DIR=made), check=True)
-        nodes = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": made})
+        nodes = self.cluster(1, "--backend", "qemu", env={"BLIXARD_GUEST_DIR": str(guests.make(agent=True))})
         nodes.ok("vm", "create", "web", "--memory", "192M", "--disk", "64M")
         nodes.ok("wait", "vm", "web", "--timeout", str(BOOT_SECONDS), timeout=BOOT_SECONDS + 5)
 

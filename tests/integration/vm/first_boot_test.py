@@ -13,6 +13,7 @@ import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 from harness import BIN, Case, environment, eventually, free_port, main  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
@@ -22,7 +23,7 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZG
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
         raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
-    subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+    guests.make()
 
 
 class FirstBoot(Case):

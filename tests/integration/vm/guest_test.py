@@ -11,9 +11,9 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 import hosts  # noqa: E402
 import lan  # noqa: E402
-import writing_guest  # noqa: E402
 from api import Api, misfits, trusting  # noqa: E402
 from harness import BIN, PATIENCE, Case, environment, eventually, fetch, free_port, main  # noqa: E402
 
@@ -27,7 +27,7 @@ exec qemu-system-x86_64 "$@"
 
 def setUpModule():
     lan.need(*hosts.TOOLS)
-    Guest.boots = writing_guest.with_agent()
+    Guest.boots = guests.with_agent()
     hosts.enter()
 
 

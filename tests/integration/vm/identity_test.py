@@ -8,8 +8,8 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import guests  # noqa: E402
 import lan  # noqa: E402
-import writing_guest  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
 BOOT_SECONDS = 400
@@ -41,7 +41,7 @@ setsid sh -c 'while usleep 50000; do echo >>/tmp/count; done' >/dev/null 2>&1 &
 
 def setUpModule():
     lan.need("qemu-system-x86_64", "nft", "busybox")
-    Identity.boots = writing_guest.with_agent()
+    Identity.boots = guests.with_agent()
     lan.enter()
 
 

@@ -8,7 +8,7 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
-import writing_guest  # noqa: E402
+import guests  # noqa: E402
 from api import Api  # noqa: E402
 from harness import PATIENCE, Case, eventually, main, run  # noqa: E402
 
@@ -100,7 +100,7 @@ class Guests(Jobs):
         return done
 
     def test_a_command_waits_for_the_guest_and_its_end_is_that_of_the_job(self):
-        guest = (*writing_guest.with_agent(), "--memory", "128M", "--disk", "16M")
+        guest = (*guests.with_agent(), "--memory", "128M", "--disk", "16M")
         self.begin(1, "--backend", "qemu")
         self.begun = time.monotonic()
         for name in ("told", "alone"):

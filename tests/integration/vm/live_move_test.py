@@ -20,6 +20,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import guests  # noqa: E402
 import hosts  # noqa: E402
 import lan  # noqa: E402
 import writing_guest  # noqa: E402
@@ -64,7 +65,7 @@ SUITE = (
 
 def setUpModule():
     lan.need(*hosts.TOOLS)
-    Machines.guest = writing_guest.with_agent()  # which may need the outside
+    Machines.guest = guests.with_agent()  # which may need the outside
     hosts.enter()
 
 

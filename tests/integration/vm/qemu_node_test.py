@@ -6,13 +6,13 @@ import os
 import pathlib
 import shutil
 import signal
-import subprocess
 import sys
 import time
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 from harness import Case, eventually, is_alive, main, start_ticks  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
@@ -21,7 +21,7 @@ BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
         raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
-    subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+    guests.make()
 
 
 class Qemu(Case):
@@ -113,9 +113,7 @@ class Qemu(Case):
         self.assertIn("needs backend qemu", str(answer["result"]["rejected"]))
 
     def test_without_the_default_guest_qemu_runs_what_brings_its_own(self):
-        guest = pathlib.Path(
-            os.environ.get("BLIXARD_GUEST_DIR") or pathlib.Path.home() / ".cache/blixard/guest"
-        )
+        guest = guests.folder()
         cluster = self.one_node(env={"BLIXARD_GUEST_DIR": str(self.folder)})
         own = ("--kernel", str(guest / "vmlinuz"), "--initrd", str(guest / "initrd.img"))
         cluster.ok("vm", "create", "own", "--memory", "192M", *own)

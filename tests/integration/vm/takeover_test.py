@@ -5,12 +5,12 @@ lay in the VM's own folder, becomes one that no longer goes with it.
 import os
 import pathlib
 import shutil
-import subprocess
 import sys
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
+import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main  # noqa: E402
 
 RELEASED = os.environ.get("BLIXARD_RELEASED") or str(
@@ -31,7 +31,7 @@ class Takeover(Case):
         return cluster.ok(*words, timeout=BOOT_SECONDS + 5)
 
     def test_a_guest_runs_on_and_keeps_its_disk(self):
-        subprocess.run([ROOT / "scripts/guest"], check=True, stdout=subprocess.DEVNULL)
+        guests.make()
         cluster = Cluster(self.folder, ["--backend", "qemu", "--backend", "process"])
         self.clusters.append(cluster)
         cluster.program = RELEASED

@@ -14,8 +14,8 @@ import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
+import guests  # noqa: E402
 import small_cd  # noqa: E402
-import writing_guest  # noqa: E402
 from harness import Case, eventually, is_alive, main, run  # noqa: E402
 
 MIB = 1 << 20
@@ -252,7 +252,7 @@ class Windows(Guests):
             self.assertIn("secboot", str(self.plan("usual")["argv"]))
 
     def test_driver_and_clock_of_a_guest_with_an_agent_are_kept_and_the_agent_shuts_it_down(self):
-        guest = writing_guest.with_agent()
+        guest = guests.with_agent()
         self.start(1)
         self.nodes.ok("vm", "create", "pc", "--os", "windows", "--firmware", "bios", "--no-tpm", "--vcpus", "1",
                       "--memory", "160M", "--disk", "1M", "--health", "agent", "--health-interval", "1", *guest)

@@ -7,16 +7,17 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import writing_guest  # noqa: E402
+import guests  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
+RAM, DEVICES = 0, 1  # the files of a memory
 
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
         raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
-    Templates.boots = writing_guest.with_agent()
+    Templates.boots = guests.with_agent()
 
 
 class Templates(Case):
@@ -48,9 +49,9 @@ class Templates(Case):
         self.nodes.ok("vm", "create", name, "--image", "base@warm", "--node", str(self.other.number))
         return self.becomes(name)["warm"]
 
-    def damage(self, node):
+    def damage(self, node, which):
         """As another file: copies that live have the present one open."""
-        path = node.data / "images" / self.memory()["files"][0]["sha256"]
+        path = node.data / "images" / self.memory()["files"][which]["sha256"]
         wrong = self.folder / "wrong"
         content = bytearray(path.read_bytes())
         content[len(content) // 2] ^= 1
@@ -101,11 +102,11 @@ class Templates(Case):
             self.becomes(name, "deleted")
 
     def a_damaged_file_is_never_run(self):
-        self.damage(self.other)
+        self.damage(self.other, DEVICES)
         self.assertEqual(self.copy("mended")["state"], "warm")
         eventually("it says so", lambda: "has the wrong sha256, and is deleted" in self.other.log())
         for node in self.nodes:
-            self.damage(node)
+            self.damage(node, RAM)
         cold = self.copy("booted")
         self.assertEqual(cold["state"], "cold")
         self.assertIn("the memory file was damaged", cold["reason"])

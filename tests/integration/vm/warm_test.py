@@ -10,9 +10,9 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import guests  # noqa: E402
 import lan  # noqa: E402
-import writing_guest  # noqa: E402
-from harness import BIN, Case, environment, eventually, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, fetch, main  # noqa: E402
 
 BOOT_SECONDS = 400
 RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
@@ -41,7 +41,7 @@ exec qemu-system-x86_64 "$@"
 
 def setUpModule():
     lan.need("qemu-system-x86_64", "nft", "busybox")
-    Warm.boots = writing_guest.with_agent()
+    Warm.boots = guests.with_agent()
     lan.enter()
 
 
@@ -67,6 +67,22 @@ class Warm(Case):
 
     def folder_of(self, vm):
         return self.node.data / "vms" / str(vm["id"])
+
+    def test_the_default_guest_is_copied_as_soon_as_it_runs(self):
+        guest = {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True))}
+        self.node = self.cluster(1, "--backend", "qemu", "--network", "routed", env=guest)[0]
+        self.node.ok("vm", "create", "base", "--disk", "64M")
+        self.runs("base")
+        self.node.ok("snapshot", "create", "base", "warm", "--memory", timeout=BOOT_SECONDS)
+        self.node.ok("vm", "create", "job-{1..2}", "--image", "base@warm")
+        for name in ("job-1", "job-2"):
+            copy = self.runs(name)
+            self.assertEqual(copy["warm"]["state"], "warm", copy["warm"])
+            self.assertEqual(fetch(copy["nics"][0]["address"], "/"), (200, "blixard guest\n"))
+            self.assertEqual(self.says(name, "hostname"), name)
+        for name in ("base", "job-1"):
+            eventually(f"nothing of the keeper stays in {name}",
+                       lambda vm=name: not self.says(vm, "grep -ls 'blixard[/]renew.d' /proc/[0-9]*/cmdline || true"))
 
     def test_copies_of_one_memory(self):
         qemu = self.folder / "qemu"
