@@ -19,6 +19,8 @@ function(blixard_precompile name)
   target_compile_options(${name} PRIVATE ${arg_OPTIONS})
   target_include_directories(${name} PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${name}.dir)  # has cmake_pch.hxx
   target_link_libraries(${name} PRIVATE ${arg_LINK})
+  set_property(TARGET ${name} PROPERTY CXX_COMPILER_LAUNCHER
+    ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/fresh-header ${CMAKE_CXX_COMPILER_LAUNCHER})
   target_precompile_headers(${name} PRIVATE ${BLIXARD_USUAL_HEADERS} ${arg_HEADERS})
 endfunction()
 
