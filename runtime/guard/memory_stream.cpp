@@ -69,9 +69,10 @@ void memory_stream::receive(unique_fd from, bool answers) {
   if (!holds_ || state_.is != step::none) return;
   state_.is = step::flowing;
   stream_ = std::move(from);
-  // A LAN is not to learn of a guest that may never run here.
+  // The node announces the guest's links once it runs here, and QEMU sends nothing before that.
+  // With no round at all, QEMU 7.2 frees a timer and crashes at the guest's next reset or shutdown.
   run({{"migrate-set-capabilities", capabilities_for(answers, false)},
-       {"migrate-set-parameters", R"({"announce-rounds": 0})"},
+       {"migrate-set-parameters", R"({"announce-rounds": 1})"},
        {"getfd", stream_name, true},
        {"migrate-incoming", stream_uri}});
 }
