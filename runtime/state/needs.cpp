@@ -218,11 +218,9 @@ void vm_create(const tables& t, const pb::Command& c, judge& j) {
   if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
       !(image->source().kernel().empty() && image->source().initrd().empty()))
     j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
-  if (image != nullptr && takes_networks(spec, *image))
-    for (const auto& network : image->memory().networks()) on_network(t, network, tenant, j);
-  else if (spec.nics().empty())
-    on_network(t, {}, tenant, j);
-  for (const auto& nic : spec.nics()) {
+  const auto cards = cards_of(spec, image);
+  if (cards.empty()) on_network(t, {}, tenant, j);
+  for (const auto& nic : cards) {
     on_network(t, nic.network(), tenant, j);
     if (!nic.mac().empty()) with_mac_on(t, nic.network(), j);
   }

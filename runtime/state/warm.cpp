@@ -82,7 +82,12 @@ reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself)
   unless(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
   unless(spec.devices().empty(), "--device");
   unless(!spec.tpm(), "--tpm");
-  unless(vm.nics_size() == memory.networks_size(), "--network");
+  // A card on a bridge, which has no address of the cluster's, is not told an MTU.
+  unless(std::ranges::equal(vm.nics(), memory.addresses(),
+                            [](const pb::Nic& nic, const std::string& saved) {
+                              return nic.address().empty() == saved.empty();
+                            }),
+         "--network");
   if (itself && vm.nics_size() == memory.networks_size()) {  // nobody tells its guest of others
     unless(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
     unless(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
@@ -222,12 +227,18 @@ bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer) {
   return true;
 }
 
-bool takes_networks(const pb::VmSpec& spec, const pb::Image& image) {
-  const auto& networks = image.memory().networks();
-  const bool is_usual =
-      networks.empty() || (networks.size() == 1 && networks[0] == default_network);
-  return spec.nics().empty() && has_saved_memory(image) && is_of_same_tenant(spec, image) &&
-         !is_usual;
+std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image) {
+  std::vector<pb::NicSpec> cards(spec.nics().begin(), spec.nics().end());
+  if (image == nullptr || !has_saved_memory(*image) || !is_of_same_tenant(spec, *image) ||
+      std::ranges::any_of(cards, [](const pb::NicSpec& card) { return !card.network().empty(); }))
+    return cards;
+  const auto& networks = image->memory().networks();
+  if (networks.size() == 1 && networks[0] == default_network) return cards;
+  for (std::size_t n = 0; const auto& network : networks) {
+    if (n == cards.size()) cards.emplace_back();
+    cards[n++].set_network(network);
+  }
+  return cards;
 }
 
 void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
@@ -242,8 +253,8 @@ void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
   if (memory.returns_memory()) spec.set_returns_memory(true);
   if (spec.cdroms().empty() && is_of_same_tenant(spec, image))
     *spec.mutable_cdroms() = memory.cdroms();
-  if (takes_networks(spec, image))
-    for (const auto& network : memory.networks()) spec.add_nics()->set_network(network);
+  const auto cards = cards_of(spec, &image);
+  spec.mutable_nics()->Assign(cards.begin(), cards.end());
 }
 
 bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmth wanted,

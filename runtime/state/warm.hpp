@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "messages/cluster.pb.h"
 #include "runtime/state/placement.hpp"
@@ -25,8 +26,9 @@ inline constexpr std::uint32_t warm_level = 2;
 /// why it is of no use.
 [[nodiscard]] bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer);
 
-/// Whether a new VM of that spec is put on the networks of the image's VM, for want of its own.
-[[nodiscard]] bool takes_networks(const pb::VmSpec& spec, const pb::Image& image);
+/// The cards of a new VM of that spec. Where it names no network, they are on those of the VM whose
+/// memory the image has.
+[[nodiscard]] std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image);
 /// What the spec leaves open becomes as the VM had it whose memory the image has, if it has one.
 void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image);
 

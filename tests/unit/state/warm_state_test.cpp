@@ -129,6 +129,34 @@ TEST_F(templates, flags_that_do_not_fit_the_memory_make_the_start_cold_and_are_n
   EXPECT_EQ(start_of("asked"), "--cold was given");
 }
 
+TEST_F(templates, a_copy_is_on_the_networks_of_its_template_unless_it_names_others) {
+  give("network_create { name: 'lab' subnet: '10.88.0.0/24' }");
+  give("network_create { name: 'lan' bridge: 'br0' }");
+  runs("lab", 1,
+       "vcpus: 2 memory_bytes: 134217728 disk_bytes: 1048576 copies: 1 "
+       "nics { network: 'lab' } nics { network: 'lan' }");
+  auto snapshot = snapshot_command();
+  snapshot.mutable_image_add()->mutable_image()->mutable_source()->set_vm("lab");
+  snapshot.mutable_image_add()->mutable_image()->mutable_source()->set_vm_id(f.vm("lab").id());
+  snapshot.mutable_image_add()->mutable_image()->set_name("lab@warm");
+  ASSERT_EQ(f.run(snapshot).message(), "");
+  const auto cards = [&](const std::string& name, const std::string& nics) {
+    auto out = give("vm_create { spec { name: '" + name + "' image: 'lab@warm' " + nics + " } }")
+                   .message();
+    const auto vm = f.vm(name);
+    for (const auto& nic : vm.nics()) out += nic.network() + " ";
+    return out + start_of(name);
+  };
+  EXPECT_EQ(cards("plain", ""), "lab lan planned");
+  EXPECT_EQ(cards("with-ip", "nics { address: '10.88.0.77' }"), "lab lan planned");
+  EXPECT_EQ(f.vm("with-ip").nics(0).address(), "10.88.0.77");
+  EXPECT_EQ(cards("with-mac", R"(nics { mac: '\x00PV123' })"), "lab lan planned");
+  EXPECT_EQ(cards("other", "nics { network: 'default' } nics { network: 'lan' }"),
+            "default lan planned");
+  EXPECT_EQ(cards("swapped", "nics { network: 'lan' } nics { network: 'lab' }"),
+            "lan lab the VM differs from the saved one in --network");
+}
+
 TEST_F(templates, what_changes_before_the_first_start_makes_it_cold) {
   take();
   for (const char* name : {"grown", "more"}) copy(name, "desired: DESIRED_STOPPED");
