@@ -38,6 +38,18 @@ def enter():
        f"addr add {TEST}/24 dev lan\n")
 
 
+def gives(case, addresses):
+    """By DHCP, as a router does, until the test ends. `addresses`: by hardware address."""
+    settings, leases = case.folder / "udhcpd.conf", case.folder / "leases"
+    leases.touch()
+    settings.write_text(f"interface lan\nstart {min(addresses.values())}\nend {max(addresses.values())}\n"
+                        f"lease_file {leases}\npidfile {case.folder}/udhcpd.pid\noption subnet 255.255.255.0\n"
+                        + "".join(f"static_lease {mac} {address}\n" for mac, address in addresses.items()))
+    server = subprocess.Popen(["busybox", "udhcpd", "-f", settings], stderr=subprocess.DEVNULL)
+    case.addCleanup(server.wait)
+    case.addCleanup(server.kill)
+
+
 def namespace(number):
     return f"blixard-{os.getpid()}-{number}"
 

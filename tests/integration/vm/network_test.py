@@ -7,13 +7,13 @@ import http.server
 import pathlib
 import socket
 import socketserver
-import subprocess
 import sys
 import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import hosts  # noqa: E402
+import lan  # noqa: E402
 from harness import Case, eventually, main  # noqa: E402
 from hosts import ask, at, comes_up, says  # noqa: E402
 from lan import PREFIX, TEST  # noqa: E402
@@ -79,18 +79,6 @@ class Network(Case):
         """What it has of the network of its first link."""
         made = cluster.ok("vm", "create", name, "--memory", "128M", *hosts.guest(self.folder), *flags)
         return made["nics"][0]
-
-    def lan_gives(self, mac, address):
-        """By DHCP, as a router does."""
-        settings = self.folder / "udhcpd.conf"
-        leases = self.folder / "leases"
-        leases.touch()
-        settings.write_text(f"interface lan\nstart {address}\nend {address}\nlease_file {leases}\n"
-                            f"pidfile {self.folder}/udhcpd.pid\nstatic_lease {mac} {address}\n"
-                            "option subnet 255.255.255.0\n")
-        server = subprocess.Popen(["busybox", "udhcpd", "-f", settings], stderr=subprocess.DEVNULL)
-        self.addCleanup(server.wait)
-        self.addCleanup(server.kill)
 
     def reaches(self, node, vm, whom):
         """IPv6 may take a moment longer than the address by which the guest was heard."""
@@ -165,7 +153,7 @@ class Network(Case):
         with self.subTest("on the hosts' own LAN"):
             mac = "00:50:56:0a:0b:0c"
             self.create(cluster, "printer", "--node", "2", "--network", "bridge:br0", "--mac", mac)
-            self.lan_gives(mac, PREFIX + "99")
+            lan.gives(self, {mac: PREFIX + "99"})
             eventually("it answers there", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"),
                        hosts.BOOT_SECONDS)
 

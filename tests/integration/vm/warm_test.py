@@ -68,13 +68,21 @@ class Warm(Case):
     def folder_of(self, vm):
         return self.node.data / "vms" / str(vm["id"])
 
-    def test_the_default_guest_is_copied_as_soon_as_it_runs(self):
+    def template_of_default_guest(self, *flags):
+        """Taken as soon as it runs."""
         guest = {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True))}
         self.node = self.cluster(1, "--backend", "qemu", "--network", "routed", env=guest)[0]
-        self.node.ok("vm", "create", "base", "--disk", "64M")
+        self.node.ok("vm", "create", "base", "--disk", "64M", *flags)
         self.runs("base")
         self.node.ok("snapshot", "create", "base", "warm", "--memory", timeout=BOOT_SECONDS)
-        self.node.ok("vm", "create", "job-{1..2}", "--image", "base@warm")
+
+    def tell(self, vm, script):
+        """It may be the guest's end, which no command outlives."""
+        self.says(vm, f"(sleep 1; {script}) >/dev/null 2>&1 &")
+
+    def test_copies_of_the_default_guest_answer_and_end_as_any_guest(self):
+        self.template_of_default_guest()
+        self.node.ok("vm", "create", "job-{1..2}", "--image", "base@warm", "--on-exit", "delete")
         for name in ("job-1", "job-2"):
             copy = self.runs(name)
             self.assertEqual(copy["warm"]["state"], "warm", copy["warm"])
@@ -83,6 +91,25 @@ class Warm(Case):
         for name in ("base", "job-1"):
             eventually(f"nothing of the keeper stays in {name}",
                        lambda vm=name: not self.says(vm, "grep -ls 'blixard[/]renew.d' /proc/[0-9]*/cmdline || true"))
+
+        self.tell("job-1", "printf '\\nblixard-exit 7\\n' >/dev/ttyS0; stty -F /dev/ttyS0 sane; poweroff")
+        self.assertEqual(self.node.ctl("wait", "job", "job-1", timeout=BOOT_SECONDS)[0], 7)
+        self.node.ok("vm", "suspend", "base", timeout=BOOT_SECONDS)
+        self.node.ok("vm", "resume", "base", timeout=BOOT_SECONDS)
+        self.tell("base", "reboot")
+        told = lambda: json.dumps(self.node.ok("event", "list", "--vm", "base"))  # noqa: E731
+        eventually(told, lambda: "the guest reset itself" in told())
+
+    def test_a_copy_on_a_bridge_asks_for_an_address_of_its_own(self):
+        source, copy = "00:50:56:00:00:01", "00:50:56:00:00:02"
+        lan.gives(self, {source: lan.PREFIX + "91", copy: lan.PREFIX + "92"})
+        self.template_of_default_guest("--network", "bridge:lan", "--mac", source)
+        self.node.ok("vm", "create", "copy", "--image", "base@warm", "--mac", copy)
+        start = self.runs("copy")["warm"]
+        self.assertEqual(start["state"], "warm", start)
+        self.says("copy", "hostname >/tmp/www/index.html")
+        for host, page in (("91", "blixard guest\n"), ("92", "copy\n")):
+            self.assertEqual(fetch(lan.PREFIX + host, "/"), (200, page))
 
     def test_copies_of_one_memory(self):
         qemu = self.folder / "qemu"
