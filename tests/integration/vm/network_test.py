@@ -163,6 +163,9 @@ class Network(Case):
                 self.reaches(first, web, "db")
             self.moves_live(cluster, "printer", 1)
             eventually("it answers on the LAN", lambda: ask("curl", "-sm", "2", f"http://{PREFIX}99/"))
+            says(first, PREFIX + "99", "poweroff")
+            reason = lambda: cluster.ok("vm", "show", "printer")["reason"]  # noqa: E731
+            eventually(reason, lambda: "the guest powered off" in reason())
 
         with self.subTest("while the daemon is away, and when it is back"):
             home = cluster.ok("vm", "show", "db")["node"]
