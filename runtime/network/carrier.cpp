@@ -383,7 +383,8 @@ void carrier::remove_unused_taps() {
   });
 }
 
-/// What is no longer wanted of ours.
+/// What is no longer wanted of ours. A tap that is open is only cut off: its guard may know of a
+/// later state than we do, in which the VM is here again.
 void carrier::remove_links(const plan& wanted) {
   auto stays_too = unused_;
   for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
@@ -392,7 +393,11 @@ void carrier::remove_links(const plan& wanted) {
     const bool stays = *it == overlay       ? wanted.has_overlay
                        : *it == tunnel_link ? tunnel_.has_value()
                                             : wanted.taps.contains(*it) || stays_too.contains(*it);
-    if (!stays) gone.ip += "link del dev " + *it + "\n";
+    if (!stays && !is_tap(*it)) gone.ip += "link del dev " + *it + "\n";
+    if (!stays && is_tap(*it) && !vm::remove_idle_tap(*it)) {
+      gone.ip += "link set dev " + *it + " down nomaster\n";
+      unused_.insert(*it);
+    }
     it = stays ? std::next(it) : links_.erase(it);
   }
   (void)run(gone);
@@ -585,6 +590,7 @@ std::map<std::string, part> carrier::find_lacks(bool ask_tools) {
 void carrier::remove_all() {
   if (!looked_) find_old();
   run_steps({}, {});
+  links_.merge(std::exchange(unused_, {}));
   for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
   links_.clear();
   ownerless_.clear();

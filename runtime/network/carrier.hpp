@@ -111,7 +111,7 @@ class carrier {
   std::map<std::string, std::string> published_;  // as of plan
   std::set<std::string> seated_;                  // addresses of the VMs here
   std::set<std::string> ahead_;                   // plan::taps_ahead
-  std::set<std::string> unused_;  // were among them, and go once nobody has them open
+  std::set<std::string> unused_;  // taps that were wanted, and go once nobody has them open
   std::string complaints_;
   std::string news_;
 };

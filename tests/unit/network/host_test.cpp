@@ -323,6 +323,35 @@ TEST_F(made_host, a_link_without_an_owner_gets_one_when_its_vm_has_stopped) {
   eventually("it has an owner", has_owner);
 }
 
+TEST_F(made_host, a_link_that_is_open_when_its_vm_has_left_is_cut_off_and_serves_it_again) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}};
+  const auto with_vm = plan_for(all(), here);
+  const auto tap = *with_vm.taps.begin();
+  auto without = with_vm;
+  without.taps.clear();
+  std::erase_if(without.steps, [&](const auto& step) { return step.second.link == tap; });
+  ASSERT_EQ(ours->carry_out(with_vm, here), "");
+  const auto index = ::if_nametoindex(tap.c_str());
+  const auto is_up = [&] { return !tool("ip link show up dev " + tap).empty(); };
+
+  auto qemu = vm::open_tap(tap);
+  EXPECT_EQ(ours->carry_out(without, here), "");
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
+  EXPECT_FALSE(is_up());
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  EXPECT_EQ(ours->carry_out(with_vm, here), "");
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
+  EXPECT_TRUE(is_up());
+  EXPECT_TRUE(has_route("dev " + tap));
+
+  EXPECT_EQ(ours->carry_out(without, here), "");
+  qemu->reset();
+  ours->own_taps();
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
+}
+
 TEST_F(made_host, a_setting_of_others_that_cuts_vms_off_is_named) {
   tool(
       "ip link add up0 type veth peer name other; ip link set up0 up; ip link set other up;"
