@@ -43,6 +43,7 @@ bool stands_at(std::string_view bytes, std::size_t at, std::string_view what) {
 
 struct partitions {
   bool gpt = false;
+  bool is_unread = false;  // a GPT whose table is not where or how it should be
   bool efi = false;
   bool bios = false;  // one that only a BIOS's boot code has use for
 };
@@ -50,13 +51,14 @@ struct partitions {
 partitions in_gpt(std::string_view head, std::size_t block) {
   constexpr std::uint64_t entries_max = 128;
   constexpr std::uint64_t legacy_bootable = 4;
-  partitions out{.gpt = true};
+  partitions out{.gpt = true, .is_unread = true};
   const auto at = number_at(head, block + 72, 8) * block;
   const auto count = std::min(number_at(head, block + 80, 4), entries_max);
   const auto size = number_at(head, block + 84, 4);
   for (std::uint64_t i = 0; i < count && size >= 128 && at < head.size(); ++i) {
     const auto entry = at + i * size;
     if (entry + size > head.size()) break;
+    out.is_unread = false;
     const auto type = head.substr(entry, type_bytes);
     out.efi = out.efi || type == efi_system;
     out.bios = out.bios || std::ranges::find(bios_partitions, type) != bios_partitions.end() ||
@@ -83,6 +85,7 @@ pb::Firmware firmware_of(std::string_view head) {
   const bool has_code = is_boot_sector && head[0] != '\0';
   const bool is_cd = stands_at(head, 32769, "CD001");  // with boot code: made for sticks, too
   const auto found = is_boot_sector ? partitions_of(head) : partitions{};
+  if (found.is_unread && !has_code) return pb::FIRMWARE_UEFI;  // which says what it finds
   if (!found.efi) return has_code ? pb::FIRMWARE_BIOS : pb::FIRMWARE_NONE;
   return has_code && (!found.gpt || found.bios || is_cd) ? pb::FIRMWARE_BOTH : pb::FIRMWARE_UEFI;
 }

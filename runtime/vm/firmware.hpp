@@ -3,6 +3,7 @@
 //   boot code in the first sector   a BIOS
 //   an EFI partition                UEFI, whatever code an earlier system has left before a GPT
 //   these, and a BIOS's partition   both, as most images for clouds
+//   a GPT that cannot be read here  UEFI, unless there is boot code
 //   neither                         nothing: it is a disk of data
 #pragma once
 

@@ -86,6 +86,8 @@ TEST(firmware, a_made_up_table_is_read_within_what_there_is) {
   d.put(512 + 72, "\x02\0\0\0\0\0\0\0"sv);
   d.put(512 + 80, "\xff\xff\xff\xff\xff\xff\xff\xff");
   EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_BIOS);
+  d.put(0, "\0"sv);
+  EXPECT_EQ(firmware_of(d.bytes), pb::FIRMWARE_UEFI) << "nothing says that it is a disk of data";
 }
 
 TEST(firmware, of_a_qcow2_is_that_of_the_disk_in_it) {
