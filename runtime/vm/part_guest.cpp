@@ -232,7 +232,9 @@ std::optional<std::uint64_t> guest_errands::deadline() const {
 
 /// Numbers of processes and files mean others in the next run.
 void guest_errands::ended() {
-  const auto gone = errand_refused(errc::internal, called() + " has ended, or its node stops");
+  const auto gone = errand_refused(
+      errc::internal, called() + " has ended, moved or been suspended, or its node stops",
+      "in a guest that has kept its memory a command goes on, but its end is not told");
   for (const auto& one : runs_)
     if (one.waits) one.waits(gone);
   for (const auto& one : pieces_) one.done(gone);
