@@ -193,13 +193,20 @@ bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
 
 std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
                                            std::int64_t now_ms, std::int64_t patience_ms) {
-  if (!copies_can_change(vm, in.level) || !is_copied(vm)) return std::nullopt;
+  const bool has_copies = vm.move_to() != 0 ? can_be_copied(vm) : is_copied(vm);
+  if (!copies_can_change(vm, in.level) || !has_copies) return std::nullopt;
   pb::CopyPlace request;
   request.set_vm(vm.id());
   request.set_generation(vm.copies_generation());
   const copy_plan plan{in, vm};
   if (const auto* spare = plan.spare(); spare != nullptr) {
     request.set_drop(spare->node());
+    return request;
+  }
+  // It was there when the move began, and the entry that takes it away was on its way.
+  if (const auto* target = in.find(node_id{vm.move_to()});
+      target != nullptr && is_healthy(*target->facts) && copy_on(vm, target->id) == nullptr) {
+    request.set_add(vm.move_to());
     return request;
   }
   const node_id next = node_for_copy(in, vm);

@@ -9,6 +9,8 @@
 
 #include "messages/uuid.hpp"
 #include "messages/vm_copies.hpp"
+#include "runtime/state/copies.hpp"
+#include "runtime/state/copy_places.hpp"
 #include "runtime/state/hand_over.hpp"
 #include "runtime/state/level.hpp"
 #include "tests/unit/state/helpers.hpp"
@@ -197,6 +199,23 @@ TEST_F(live_move, waits_for_a_good_copy_there_and_for_closed_disks) {
   f.run(change(pb::CopiesChange::CLOSE, "db"));
   EXPECT_EQ(handed(), errc::ok);
   EXPECT_EQ(f.vm("db").node(), to);
+}
+
+TEST_F(live_move, gets_a_copy_there_again_if_the_one_that_it_has_found_was_about_to_go) {
+  create("db", GiB);
+  const auto to = f.vm("db").disks(0).copies(1).node();
+  pb::CopyPlace drop;
+  drop.set_generation(f.vm("db").copies_generation());
+  drop.set_drop(to);
+  ASSERT_EQ(code_of(move("to: " + std::to_string(to), "db")), errc::ok);
+  auto late = f.vm("db");
+  ASSERT_TRUE(place_copy(late, drop, 0));
+  late.mutable_spec()->set_copies(1);  // it was one too many
+  const auto wanted = copies_wanted(*f.sm.inventory(), late, 0, 1000);
+  ASSERT_TRUE(wanted);
+  EXPECT_EQ(wanted->add(), to);
+  ASSERT_TRUE(place_copy(late, *wanted, 0));
+  EXPECT_FALSE(copies_wanted(*f.sm.inventory(), late, 0, 1000));
 }
 
 TEST_F(live_move, ends_where_the_target_is_down_at_the_hand_over) {
