@@ -69,6 +69,17 @@ void refuse_unknown(std::string_view tenant, std::string_view name, pb::Answer& 
   refuse(answer, errc::not_found, std::move(what), "see `disk list`");
 }
 
+/// The hint for who needs a disk that this VM has.
+std::string how_to_get(const at_work& w, const pb::Vm& user, const std::string& disk) {
+  std::string detach = "`disk detach " + disk + "` first";
+  if (!user.disks(place_of(user, disk)).leaving()) return detach;
+  return w.worded(
+      "it is being detached: try again when its guest has let it go, or after "
+      "`vm stop " +
+          user.spec().name() + "`",
+      std::move(detach));
+}
+
 /// Its node may have begun to change its disks: by what it knew before.
 void wants_others(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() + 1); }
 
@@ -144,7 +155,7 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
       return stay(*user, place, answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
-                  "`disk detach " + request.name() + "` first");
+                  how_to_get(*this, *user, request.name()));
   }
   if (!vm) return no_such_vm(answer, tenant, request.vm());
   if (!found->waits_for().empty() && found->waits_for() != request.vm())
@@ -347,7 +358,7 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
     if (!user) return refuse_unknown(tenant, request.name(), answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
-                  "`disk detach " + request.name() + "` first" +
+                  how_to_get(*this, *user, request.name()) +
                       (level() < attached_stay_level ? "; deleting the VM deletes its disks" : ""));
   }
   if (!found->waits_for().empty())

@@ -301,11 +301,16 @@ void image_commands::remove(const std::string& name, pb::Answer& answer) {
     const auto& tenant = user->spec().tenant();
     const auto whose = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
     const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
+    if (!own_copies)
+      return refuse(answer, errc::invalid_state,
+                    label(*old) + " is in use: VM " + quote(first) + more + " began as it",
+                    "delete the VM first; see `image show " + name + "`");
+    const auto start = "`vm start " + first + whose + "` makes its disk";
+    const auto wait = "`wait vm " + first + whose + "` waits until it has its disk";
     return refuse(answer, errc::invalid_state,
                   label(*old) + " is in use: VM " + quote(first) + more +
-                      (own_copies ? " has yet to start from it" : " began as it"),
-                  own_copies ? "`vm start " + first + whose + "` makes its disk"
-                             : "delete the VM first; see `image show " + name + "`");
+                      (users.size() == 1 ? " has" : " have") + " yet to start from it",
+                  user->desired() == pb::DESIRED_RUNNING ? wait : start);
   }
   if (const auto disk = disk_to_begin_as(going); !disk.empty())
     return refuse(answer, errc::invalid_state,

@@ -188,7 +188,8 @@ bool make_vm(const at_work& w, const pb::VmCreate& create, const pb::Image* comi
     const bool goes = old->desired() == pb::DESIRED_DELETED;
     return no(errc::already_exists,
               "VM " + quote(spec.name()) + (goes ? " is still being deleted" : " exists"),
-              goes ? "wait until it is gone"
+              goes ? w.worded("`wait vm " + spec.name() + " --for deleted` waits until it is gone",
+                              "wait until it is gone")
                    : advise(w, spec,
                             {"show", " says what that one is: choose another name, or delete it",
                              "choose another name, or see `vm show`"}));

@@ -144,6 +144,9 @@ TEST_F(fitting, one_leaves_once_the_guest_has_let_go_and_may_stay_until_then) {
   ASSERT_EQ(code_of(detach("data")), errc::ok);
   EXPECT_TRUE(f.vm("db").disks(1).leaving());
   EXPECT_GT(f.vm("db").copies_generation(), before) << "its node may have asked for less";
+  if (testing::tested_level() >= words::codes_level) {
+    EXPECT_THAT(attach("data", "other").hint(), ::testing::HasSubstr("it is being detached"));
+  }
   ASSERT_EQ(code_of(attach("data", "db")), errc::ok);
   EXPECT_FALSE(f.vm("db").disks(1).leaving());
   ASSERT_EQ(code_of(detach("data")), errc::ok);

@@ -168,6 +168,7 @@ TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {
   EXPECT_EQ(code_of(refused), errc::invalid_state);
   EXPECT_EQ(refused.hint(), "`vm start web` makes its disk");
   ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  EXPECT_EQ(remove("debian").hint(), "`wait vm web` waits until it has its disk");
   auto one = f.one_of("web", pb::PHASE_RUNNING);
   one.set_disks(1);
   f.report(f.vm("web").node(), one);

@@ -404,6 +404,9 @@ TEST_F(disks, a_vm_that_is_being_deleted_on_a_lost_node_leaves_a_removal) {
   create(with_disk("db"), 1);
   f.delete_now("db");
   EXPECT_EQ(f.vm("db").phase(), pb::PHASE_DELETING);
+  EXPECT_EQ(f.create("db").hint(), testing::tested_level() < words::codes_level
+                                       ? "wait until it is gone"
+                                       : "`wait vm db --for deleted` waits until it is gone");
   f.node_down(1);
   EXPECT_EQ(f.sm.size().vms, 0U);
   EXPECT_THAT(removals(1), ElementsAre(id('u'), id('d')));
