@@ -1,8 +1,5 @@
 #include "apps/args.hpp"
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -29,10 +26,10 @@ tl::expected<std::vector<endpoint>, error> connect_addresses(
   return out;
 }
 
-void add_tls_flags(CLI::App& app, tls_flags& to) {
-  app.add_option("--tls-ca", to.ca);
-  app.add_option("--tls-cert", to.cert);
-  app.add_option("--tls-key", to.key);
+void add_tls_flags(flag_parser& parser, tls_flags& to) {
+  parser.option("--tls-ca", to.ca);
+  parser.option("--tls-cert", to.cert);
+  parser.option("--tls-key", to.key);
 }
 
 tl::expected<std::shared_ptr<net::tls_credentials>, error> client_tls(const tls_flags& flags) {

@@ -10,12 +10,9 @@
 
 #include "messages/errc.hpp"
 #include "runtime/base/endpoint.hpp"
+#include "runtime/base/flags.hpp"
 #include "runtime/net/tls_credentials.hpp"
 #include "runtime/repl/ctl_exit.hpp"
-
-namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
-class App;
-}
 
 namespace blixard::apps {
 
@@ -44,9 +41,8 @@ inline constexpr const char* tls_usage =
     "\n"
     "Without these three the first that is there counts: the word in BLIXARD_TOKEN, that of\n"
     "`blixard login`, the files of this host's node (sudo). Each also says where the nodes are.\n";
-inline const strings tls_flag_names{"--tls-ca", "--tls-cert", "--tls-key"};
 
-void add_tls_flags(CLI::App& app, tls_flags& to);
+void add_tls_flags(flag_parser& parser, tls_flags& to);
 
 /// What the flags, else BLIXARD_TLS_*, name, loaded and checked; null where none is given. Errors:
 /// invalid_argument or unauthenticated (tls_credentials::load).

@@ -1,9 +1,6 @@
 // `blixard bench kv`: how many operations a second a cluster does, and how long each takes.
 #include <unistd.h>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <cmath>
 #include <cstdio>
@@ -195,36 +192,25 @@ load_progress progress_bar(std::uint64_t duration_ms) {
 }
 
 int parse_bench_flags(const strings& args, bench_flags& f) {
-  CLI::App app;
-  app.set_help_flag();
-  app.allow_extras();
-  strings known{"--stale", "--help", "-o"};
-  known.insert(known.end(), tls_flag_names.begin(), tls_flag_names.end());
-  add_tls_flags(app, f.tls);
-  const auto option = [&](const char* name, auto& to) {
-    app.add_option(name, to);
-    known.emplace_back(name);
-  };
-  option("--connect", f.connect);
-  option("--clients", f.clients);
-  option("--connections", f.connections);
-  option("--value-bytes", f.value_bytes);
-  option("--keys", f.keys);
-  option("--reads", f.reads);
-  option("--seconds", f.seconds);
-  option("--rate", f.rate);
-  option("--timeout", f.timeout);
-  option("--seed", f.seed);
-  app.add_option("-o,--output", f.output);
-  app.add_flag("--stale", f.stale);
-  app.add_flag("--help,-h", f.help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard bench kv --help");
-  }
-  if (const auto extras = app.remaining(); !f.help && !extras.empty())
-    return unknown_flag(extras[0], known, "blixard bench kv --help");
+  flag_parser parser;
+  add_tls_flags(parser, f.tls);
+  parser.option("--connect", f.connect);
+  parser.option("--clients", f.clients);
+  parser.option("--connections", f.connections);
+  parser.option("--value-bytes", f.value_bytes);
+  parser.option("--keys", f.keys);
+  parser.option("--reads", f.reads);
+  parser.option("--seconds", f.seconds);
+  parser.option("--rate", f.rate);
+  parser.option("--timeout", f.timeout);
+  parser.option("--seed", f.seed);
+  parser.option("-o,--output", f.output);
+  parser.toggle("--stale", f.stale);
+  parser.toggle("--help,-h", f.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard bench kv --help");
+  if (!f.help && !rest->empty())
+    return unknown_flag(rest->front(), parser.names(), "blixard bench kv --help");
   if (f.output != "table" && f.output != "json")
     return complain(ctl_exit::usage, "-o: \"" + f.output + "\" is neither table nor json");
   return 0;

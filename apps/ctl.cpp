@@ -5,9 +5,6 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -202,27 +199,20 @@ int run_lines(client::client& client, std::uint32_t timeout_ms, bool strict) {
 }
 
 int parse_flags(const strings& args, ctl_flags& flags, strings& words) {
-  CLI::App app;
-  app.set_help_flag();
-  app.prefix_command();
-  app.add_option("--connect", flags.connect);
-  add_tls_flags(app, flags.tls);
-  app.add_option("-o,--output", flags.output);
-  app.add_option("--timeout", flags.timeout);
-  app.add_flag("--jsonl", flags.jsonl);
-  app.add_flag("--strict", flags.strict);
-  app.add_flag("--help,-h", flags.help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard ctl --help");
-  }
-  words = app.remaining();
+  flag_parser parser;
+  parser.stop_at_first_argument();
+  parser.option("--connect", flags.connect);
+  add_tls_flags(parser, flags.tls);
+  parser.option("-o,--output", flags.output);
+  parser.option("--timeout", flags.timeout);
+  parser.toggle("--jsonl", flags.jsonl);
+  parser.toggle("--strict", flags.strict);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard ctl --help");
+  words = *rest;
   if (!words.empty() && words[0].starts_with("-") && words[0] != "--")
-    return unknown_flag(words[0],
-                        {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--timeout", "--jsonl",
-                         "--strict", "--output", "--help", "-o"},
-                        "blixard ctl --help");
+    return unknown_flag(words[0], parser.names(), "blixard ctl --help");
   if (!words.empty() && words[0] == "--") words.erase(words.begin());
   hoist("--connect", words, flags.connect);
   hoist("--tls-ca", words, flags.tls.ca);

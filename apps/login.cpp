@@ -2,9 +2,6 @@
 // logout` forgets it.
 #include <unistd.h>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <cerrno>
 #include <cstdio>
 #include <utility>
@@ -88,24 +85,18 @@ int log_in(login wanted) {
 int run_login(const strings& args) {
   std::optional<std::string> connect;
   bool help = false;
-  CLI::App app;
-  app.set_help_flag();
-  app.allow_extras();
-  app.add_option("--connect", connect);
-  app.add_flag("--help,-h", help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard login --help");
-  }
+  flag_parser parser;
+  parser.option("--connect", connect);
+  parser.toggle("--help,-h", help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard login --help");
   if (help) {
     std::fputs(login_usage, stdout);
     return 0;
   }
-  const auto words = app.remaining();
+  const auto& words = *rest;
   for (const auto& one : words)
-    if (one.starts_with("-"))
-      return unknown_flag(one, {"--connect", "--help"}, "blixard login --help");
+    if (one.starts_with("-")) return unknown_flag(one, parser.names(), "blixard login --help");
   auto addresses = named_addresses(connect);
   if (!addresses) return not_logged_in(addresses.error());
   const auto text = word_given(words);

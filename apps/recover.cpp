@@ -9,9 +9,6 @@
 //   remains ─► do old members answer? ─► the cluster's id, typed ─► consensus::recover
 #include <unistd.h>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <cstdio>
 #include <future>
@@ -61,25 +58,16 @@ struct recover_flags {
 };
 
 int parse_flags(const strings& args, recover_flags& flags) {
-  CLI::App app;
-  app.set_help_flag();
-  app.allow_extras();
-  app.add_option("--data-dir", flags.data_dir);
-  app.add_option("--cluster-id", flags.cluster);
-  add_tls_flags(app, flags.tls);
-  app.add_flag("--dry-run", flags.dry_run);
-  app.add_flag("--others-are-off", flags.others_are_off);
-  app.add_flag("--help,-h", flags.help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard recover --help");
-  }
-  if (const auto rest = app.remaining(); !rest.empty())
-    return unknown_flag(rest[0],
-                        {"--data-dir", "--dry-run", "--cluster-id", "--others-are-off", "--tls-ca",
-                         "--tls-cert", "--tls-key", "--help"},
-                        "blixard recover --help");
+  flag_parser parser;
+  parser.option("--data-dir", flags.data_dir);
+  parser.option("--cluster-id", flags.cluster);
+  add_tls_flags(parser, flags.tls);
+  parser.toggle("--dry-run", flags.dry_run);
+  parser.toggle("--others-are-off", flags.others_are_off);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard recover --help");
+  if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard recover --help");
   if (!flags.help && flags.data_dir.empty())
     return complain(ctl_exit::usage, "--data-dir is missing", "see blixard recover --help");
   flags.data_dir = expand_home(flags.data_dir, home_directory());

@@ -1,9 +1,6 @@
 // `blixard repl`: the shell on a running node, over the network.
 #include <unistd.h>
 
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <cstdio>
 
 #include "apps/commands.hpp"
@@ -43,26 +40,19 @@ int run_repl(const strings& args) {
   std::optional<std::string> connect;
   tls_flags tls_given;
   bool help = false;
-  CLI::App app;
-  app.set_help_flag();
-  app.allow_extras();
-  app.add_option("--connect", connect);
-  add_tls_flags(app, tls_given);
-  app.add_flag("--help,-h", help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard repl --help");
-  }
+  flag_parser parser;
+  parser.option("--connect", connect);
+  add_tls_flags(parser, tls_given);
+  parser.toggle("--help,-h", help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard repl --help");
   if (help) {
     std::fputs(usage, stdout);
     std::fputs("\n", stdout);
     std::fputs(tls_usage, stdout);
     return 0;
   }
-  if (const auto extras = app.remaining(); !extras.empty())
-    return unknown_flag(extras[0], {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--help"},
-                        "blixard repl --help");
+  if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard repl --help");
   auto way = way_in(connect, tls_given);
   if (!way)
     return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);

@@ -3,9 +3,6 @@
 // A backup is a file like those in `snap` (runtime/storage/README.md), so these can be restored,
 // too. It may also come from the target of a policy (restore_source.hpp). The new cluster has an id
 // of its own: it never mixes with the one that the backup is of.
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <array>
 #include <cstdio>
@@ -63,31 +60,22 @@ std::string problem_with_source(const strings& words, const restore_source& from
 }
 
 int parse_flags(const strings& args, restore_flags& flags) {
-  CLI::App app;
+  flag_parser parser;
   std::string id = "1";
-  app.set_help_flag();
-  app.allow_extras();
-  app.add_option("--data-dir", flags.data_dir);
-  app.add_option("--id", id);
-  app.add_option("--from", flags.source.url);
-  app.add_option("--secrets", flags.source.secrets);
-  app.add_option("--cluster", flags.source.cluster);
-  app.add_option("--taken", flags.source.taken);
-  app.add_flag("--others-are-off", flags.others_are_off);
-  app.add_flag("--help,-h", flags.help);
-  try {
-    app.parse(strings(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return complain(ctl_exit::usage, flag_problem(e.what()), "see blixard restore --help");
-  }
+  parser.option("--data-dir", flags.data_dir);
+  parser.option("--id", id);
+  parser.option("--from", flags.source.url);
+  parser.option("--secrets", flags.source.secrets);
+  parser.option("--cluster", flags.source.cluster);
+  parser.option("--taken", flags.source.taken);
+  parser.toggle("--others-are-off", flags.others_are_off);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard restore --help");
   if (flags.help) return 0;
-  const auto words = app.remaining();
+  const auto& words = *rest;
   for (const auto& word : words)
-    if (word.starts_with("-"))
-      return unknown_flag(word,
-                          {"--data-dir", "--id", "--others-are-off", "--from", "--secrets",
-                           "--cluster", "--taken", "--help"},
-                          "blixard restore --help");
+    if (word.starts_with("-")) return unknown_flag(word, parser.names(), "blixard restore --help");
   const auto number = parse_unsigned(id, UINT64_MAX);
   if (!number)
     return complain(ctl_exit::usage, "--id: " + number.error().message,

@@ -2,9 +2,6 @@
 
 #include <toml++/toml.h>
 #include <unistd.h>
-#include <CLI/App.hpp>
-#include <CLI/Config.hpp>
-#include <CLI/Formatter.hpp>
 #include <algorithm>
 #include <sstream>
 
@@ -56,7 +53,7 @@ tl::unexpected<config_error> unknown_flag(const std::string& word) {
   return stop(exit_code::usage, "unknown flag " + flag, std::move(hint));
 }
 
-void declare_flag(CLI::App& app, const setting& s, given_map& out) {
+void declare_flag(flag_parser& parser, const setting& s, given_map& out) {
   const auto flag = "--" + std::string(s.name);
   const auto add = [&out, &s, flag](const std::string& value) {
     auto& g = out[s.name];
@@ -64,35 +61,22 @@ void declare_flag(CLI::App& app, const setting& s, given_map& out) {
     g.code = exit_code::usage;
     g.values.push_back(value);
   };
-  if (s.kind == setting_kind::toggle) {
-    app.add_flag_callback(flag, [add] { add("true"); });
-    return;
-  }
-  auto* option = app.add_option_function<std::vector<std::string>>(
-      flag, [add](const std::vector<std::string>& values) {
-        for (const auto& v : values) add(v);
-      });
-  option->expected(1);
-  option->allow_extra_args(false);  // one value per flag, also where it may be repeated
-  option->multi_option_policy(s.kind == setting_kind::single ? CLI::MultiOptionPolicy::Throw
-                                                             : CLI::MultiOptionPolicy::TakeAll);
+  using repeats = flag_parser::repeats;
+  if (s.kind == setting_kind::toggle)
+    parser.toggle(flag, [add] { add("true"); });
+  else
+    parser.option(flag, s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
 }
 
 tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string> args) {
   parsed_flags out;
-  CLI::App app;
-  app.set_help_flag();  // ours
-  app.allow_extras();
-  app.add_flag("--help,-h", out.help);
-  app.add_option("--config", out.config_file);
-  for (const auto& s : setting_table()) declare_flag(app, s, out.values);
-  try {
-    app.parse(std::vector<std::string>(args.rbegin(), args.rend()));
-  } catch (const CLI::Error& e) {
-    return stop(exit_code::usage, flag_problem(e.what()), "see blixard node --help");
-  }
-  const auto extras = app.remaining();
-  if (!out.help && !extras.empty()) return unknown_flag(extras.front());
+  flag_parser parser;
+  parser.toggle("--help,-h", out.help);
+  parser.option("--config", out.config_file);
+  for (const auto& s : setting_table()) declare_flag(parser, s, out.values);
+  const auto rest = parser.parse(args);
+  if (!rest) return stop(exit_code::usage, rest.error(), "see blixard node --help");
+  if (!out.help && !rest->empty()) return unknown_flag(rest->front());
   return out;
 }
 

@@ -40,10 +40,17 @@ TEST(nearest, does_not_take_one_letter_for_another) {
   EXPECT_EQ(nearest("-x", names), "");
 }
 
-TEST(flag_problem, speaks_of_the_command_line) {
-  EXPECT_EQ(flag_problem("--id: At Most 1 required but received 2"), "--id is given twice");
-  EXPECT_EQ(flag_problem("--id: 1 required TEXT missing"), "--id needs a value");
-  EXPECT_EQ(flag_problem("something else"), "something else");
+TEST(flag_parser, errors_describe_the_command_line) {
+  const auto parse = [](const std::vector<std::string>& args) {
+    std::string id;
+    flag_parser parser;
+    parser.option("--id", id);
+    return parser.parse(args);
+  };
+  EXPECT_EQ(parse({"--id", "1", "--id", "2"}).error(), "--id is given twice");
+  EXPECT_EQ(parse({"--id"}).error(), "--id needs a value");
+  EXPECT_EQ(parse({"a", "--id", "1", "--other"}).value(),
+            (std::vector<std::string>{"a", "--other"}));
 }
 
 }  // namespace
