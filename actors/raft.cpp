@@ -9,6 +9,7 @@
 #include "actors/frames.hpp"
 #include "actors/vital.hpp"
 #include "messages/cluster.pb.h"
+#include "runtime/base/clocks.hpp"
 #include "runtime/net/address.hpp"
 #include "runtime/net/loop.hpp"
 #include "runtime/storage/snapshots.hpp"
@@ -32,10 +33,6 @@ published_role role_of(raft::role r, bool voter) noexcept {
       return voter ? published_role::follower : published_role::learner;
   }
   return published_role::follower;
-}
-
-constexpr auto to_ns(auto duration) {
-  return static_cast<std::uint64_t>(std::chrono::nanoseconds(duration).count());
 }
 
 consensus::options consensus_options(raft_options& o, const shared_facts& facts,

@@ -12,6 +12,7 @@
 #include "messages/uuid.hpp"
 #include "messages/vm_arrival.hpp"
 #include "messages/vm_copies.hpp"
+#include "runtime/base/clocks.hpp"
 #include "runtime/copies/entries.hpp"
 #include "runtime/net/loop.hpp"
 #include "runtime/state/inventory.hpp"
@@ -29,10 +30,6 @@ constexpr std::uint32_t report_deadline_ms = 3000;
 constexpr std::uint64_t files_again_ns = 3'000'000'000;
 constexpr std::uint64_t ns_per_s = 1'000'000'000;
 constexpr std::uint64_t host_again_ns = 2'000'000'000;
-
-constexpr auto to_ns(auto duration) {
-  return static_cast<std::uint64_t>(std::chrono::nanoseconds(duration).count());
-}
 
 }  // namespace
 

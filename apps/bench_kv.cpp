@@ -18,7 +18,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* usage =
+constexpr const char* bench_usage =
     "usage: blixard bench kv [--connect HOST:PORT[,...]] [--clients N] [--value-bytes B] [--keys "
     "N]\n"
     "                        [--reads 0..1] [--stale] [--seconds S] [--rate R] [-o table|json]\n"
@@ -226,7 +226,7 @@ int run_bench(const strings& args) {
   const strings rest(args.begin() + (args[0] == "kv" ? 1 : 0), args.end());
   if (const int code = parse_bench_flags(rest, flags); code != 0) return code;
   if (flags.help) {
-    std::fputs(usage, stdout);
+    std::fputs(bench_usage, stdout);
     std::fputs(tls_usage, stdout);
     return 0;
   }

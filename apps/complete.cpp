@@ -15,13 +15,13 @@
 namespace blixard::apps {
 namespace {
 
-constexpr std::uint32_t patience_ms = 500;
+constexpr std::uint32_t completion_timeout_ms = 500;
 
 strings ask_for_names(const repl::completion& wanted) {
   auto way = way_in(std::nullopt, {});
   if (!way) return {};
   client::client client(std::move(*way));
-  return shell::ask_names(client, wanted, patience_ms);
+  return shell::ask_names(client, wanted, completion_timeout_ms);
 }
 
 strings flags_of_node() {

@@ -30,7 +30,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* usage =
+constexpr const char* ctl_usage =
     "usage: blixard ctl [--connect HOST:PORT[,...]] [-o table|json] [--timeout S] COMMAND "
     "[ARG...]\n"
     "       blixard ctl [--connect HOST:PORT[,...]] [--timeout S] --jsonl [--strict]\n"
@@ -80,7 +80,7 @@ bool write_out(std::string_view text) {
 }
 
 /// The text of a result: as it is for a pipe, harmless for a terminal.
-std::string text_of(const repl::command_result& r, const repl::invocation& inv) {
+std::string result_text(const repl::command_result& r, const repl::invocation& inv) {
   winsize screen{};
   if (::isatty(STDOUT_FILENO) != 1 || ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) != 0)
     return repl::render_text(r, inv, repl::any_width);
@@ -89,7 +89,7 @@ std::string text_of(const repl::command_result& r, const repl::invocation& inv) 
 
 /// In the place of what the terminal shows, and no more than it has room for.
 void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
-  auto text = r.ok() ? text_of(r, inv) : repl::render_failure(r, &inv);
+  auto text = r.ok() ? result_text(r, inv) : repl::render_failure(r, &inv);
   if (winsize screen{};
       ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0 && screen.ws_row > 2 && screen.ws_col > 0)
     text = repl::first_rows(text, screen.ws_row, screen.ws_col);
@@ -102,7 +102,7 @@ int show(const repl::command_result& r, const repl::invocation* inv, bool json) 
   if (json)
     (void)write_out(repl::render_json(r, inv) + "\n");
   else if (inv != nullptr)
-    (void)write_out(text_of(r, *inv));
+    (void)write_out(result_text(r, *inv));
   if (!json && !r.ok()) std::fputs(repl::render_failure(r, inv).c_str(), stderr);
   if (auto errors = json ? std::string{} : repl::errors_of_guest(r); !errors.empty()) {
     if (::isatty(STDERR_FILENO) == 1) errors = repl::for_terminal(errors);
@@ -198,7 +198,7 @@ int run_lines(client::client& client, std::uint32_t timeout_ms, bool strict) {
   }
 }
 
-int parse_flags(const strings& args, ctl_flags& flags, strings& words) {
+int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
   flag_parser parser;
   parser.stop_at_first_argument();
   parser.option("--connect", flags.connect);
@@ -242,9 +242,9 @@ std::string output_of(const strings& words, const ctl_flags& flags) {
 int run_ctl(const strings& args) {
   ctl_flags flags;
   strings words;
-  if (const int code = parse_flags(args, flags, words); code != 0) return code;
+  if (const int code = parse_ctl_flags(args, flags, words); code != 0) return code;
   if (flags.help) {
-    std::fputs(usage, stdout);
+    std::fputs(ctl_usage, stdout);
     std::fputs(tls_usage, stdout);
     std::fputs(exit_codes, stdout);
     std::fputs(repl::help_text({})->c_str(), stdout);

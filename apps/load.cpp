@@ -10,13 +10,13 @@
 #include "messages/check.hpp"
 #include "messages/cluster.pb.h"
 #include "runtime/base/clocks.hpp"
+#include "runtime/base/durations.hpp"
 #include "runtime/base/unix_time.hpp"
 #include "runtime/client/client.hpp"
 
 namespace blixard::apps {
 namespace {
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t progress_every_ns = 200 * ns_per_ms;
 constexpr std::uint64_t pause_after_error_ns = 10 * ns_per_ms;
 constexpr std::uint64_t drain_ns = 1'000 * ns_per_ms;  // for answers after the time is up

@@ -14,7 +14,7 @@ namespace blixard::apps {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr auto look_every = 2s;
+constexpr auto search_interval = 2s;
 constexpr std::uint64_t leaderless_ns = 10'000'000'000;
 constexpr std::uint64_t advise_every_ns = 60'000'000'000;
 
@@ -50,7 +50,7 @@ void member_search::run() {
 /// Returns whether there is a next look.
 bool member_search::wait() {
   std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, look_every, [this] { return ended_; });
+  return !changed_.wait_for(guard, search_interval, [this] { return ended_; });
 }
 
 bool member_search::is_over() {

@@ -141,8 +141,8 @@ struct members {
   const tls_ptr& tls;
 };
 
-attempt ask(const members& whom, frame_kind kind, const slice& body,
-            std::uint32_t timeout_ms = 5000) {
+attempt query_members(const members& whom, frame_kind kind, const slice& body,
+                      std::uint32_t timeout_ms = 5000) {
   client::client client{{.addresses = whom.addresses, .tls = whom.tls}};
   attempt out;
   bool done = false;
@@ -179,13 +179,13 @@ bool lists_as_member(const pb::ClusterStatus& status, node_id id) {
 std::optional<bool> ask_whether_known(const members& whom, node_id self, attempt& last) {
   pb::Query status;
   status.mutable_cluster_status();
-  last = ask(whom, frame_kind::query, to_slice(status));
+  last = query_members(whom, frame_kind::query, to_slice(status));
   if (!last.answer) return std::nullopt;
   if (lists_as_member(last.answer->status(), self)) return true;
   // Who left stays in the inventory.
   pb::Query node;
   node.mutable_node_show()->set_id(self.value());
-  last = ask(whom, frame_kind::query, to_slice(node));
+  last = query_members(whom, frame_kind::query, to_slice(node));
   if (last.code == errc::not_found) return false;
   return last.answer ? std::optional{true} : std::nullopt;
 }
@@ -303,7 +303,7 @@ start_result<void> check_join(const node_config& config, const tls_ptr& tls, clu
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
-  const auto got = ask({config.join, tls}, frame_kind::local, to_slice(who), 1000);
+  const auto got = query_members({config.join, tls}, frame_kind::local, to_slice(who), 1000);
   const auto theirs = got.answer ? got.answer->status().cluster_id() : 0;
   if (theirs == 0 || cluster_id{theirs} == ours) return {};
   return fail(exit_code::foreign_data,
@@ -342,7 +342,7 @@ start_result<void> check_certificate(const node_config& config, const tls_ptr& t
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
-  const auto got = ask({others, tls}, frame_kind::local, to_slice(who), 2000);
+  const auto got = query_members({others, tls}, frame_kind::local, to_slice(who), 2000);
   if (got.code != errc::unauthenticated) return {};
   if (!tls) return fail(exit_code::tls, "the other members use TLS: " + got.why);
   return fail(exit_code::tls, "the other members do not accept this certificate: " + got.why);
@@ -376,7 +376,7 @@ start_result<admission_ticket> ask_to_join(const node_config& config, const tls_
     }
     attempt got;
     if (was_member) {
-      got = ask(whom, frame_kind::admin, to_slice(request));
+      got = query_members(whom, frame_kind::admin, to_slice(request));
       if (got.answer) return ticket_from(*got.answer, *was_member);
     } else {
       was_member = ask_whether_known(whom, config.id, got);

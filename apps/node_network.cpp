@@ -35,7 +35,7 @@ constexpr std::uint32_t least_mtu = 1280;
 // thread, before there are others.
 std::atomic<network::host_network*> opened{nullptr};
 
-std::string text_of(const sockaddr* address) {
+std::string address_text(const sockaddr* address) {
   std::array<char, INET6_ADDRSTRLEN> text{};
   const void* bytes =
       address->sa_family == AF_INET
@@ -72,7 +72,7 @@ std::uint32_t mtu_at(const std::string& address) {
   std::uint32_t mtu = 0;
   const unique_fd any{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
   for (const auto* one = all; one != nullptr; one = one->ifa_next) {
-    if (one->ifa_addr == nullptr || text_of(one->ifa_addr) != address) continue;
+    if (one->ifa_addr == nullptr || address_text(one->ifa_addr) != address) continue;
     ifreq request{};
     std::strncpy(request.ifr_name, one->ifa_name, IFNAMSIZ - 1);
     if (::ioctl(any.get(), SIOCGIFMTU, &request) == 0)

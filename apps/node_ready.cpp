@@ -13,7 +13,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using clock = std::chrono::steady_clock;
-constexpr auto look_every = 10ms;
+constexpr auto ready_poll_interval = 10ms;
 constexpr auto alone_max = 500ms;       // without a majority of the members in sight
 constexpr auto leaderless_max = 2s;     // with one: it may take some elections
 constexpr auto unregistered_max = 10s;  // a former life's lease may have to end first
@@ -103,7 +103,7 @@ void wait_until_ready(const actors::shared_facts& facts, const stop_signals& sig
   };
   while (!signals.told() && !is_done() && is_worth_waiting(facts, clock::now() - began)) {
     hurry();
-    std::this_thread::sleep_for(look_every);
+    std::this_thread::sleep_for(ready_poll_interval);
   }
 }
 

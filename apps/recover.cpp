@@ -33,7 +33,7 @@ namespace {
 
 using consensus::remains;
 
-constexpr const char* usage =
+constexpr const char* recover_usage =
     "usage: blixard recover --data-dir D [--dry-run] [--cluster-id ID] [--others-are-off]\n"
     "\n"
     "When a majority of the members is lost for good: makes a new cluster from one host that is\n"
@@ -44,9 +44,9 @@ constexpr const char* usage =
     "  --cluster-id ID            id of the lost cluster, instead of typing it when asked\n"
     "  --others-are-off           all other hosts are switched off: VMs start at once\n";
 
-constexpr std::size_t shown_max = 50;         // VMs that wait, and members
-constexpr std::size_t asked_at_once = 32;     // members
-constexpr std::uint32_t patience_ms = 1'500;  // with each
+constexpr std::size_t shown_max = 50;              // VMs that wait, and members
+constexpr std::size_t asked_at_once = 32;          // members
+constexpr std::uint32_t probe_timeout_ms = 1'500;  // with each
 
 struct recover_flags {
   std::string data_dir;
@@ -57,7 +57,7 @@ struct recover_flags {
   bool help = false;
 };
 
-int parse_flags(const strings& args, recover_flags& flags) {
+int parse_recover_flags(const strings& args, recover_flags& flags) {
   flag_parser parser;
   parser.option("--data-dir", flags.data_dir);
   parser.option("--cluster-id", flags.cluster);
@@ -107,18 +107,20 @@ void take_word(const repl::reply& reply, const client::greeting& from, cluster_i
     out.says = "no: " + why;
 }
 
-member_word ask(pb::Node node, cluster_id ours, const std::shared_ptr<net::tls_credentials>& tls) {
+member_word probe_member(pb::Node node, cluster_id ours,
+                         const std::shared_ptr<net::tls_credentials>& tls) {
   member_word out{std::move(node), false, "no: its address is not known"};
   const auto where = parse_endpoint(out.node.address());
   if (!where) return out;
-  client::client client{{.addresses = {*where}, .connect_timeout_ms = patience_ms, .tls = tls}};
+  client::client client{
+      {.addresses = {*where}, .connect_timeout_ms = probe_timeout_ms, .tls = tls}};
   pb::Query who;
   who.set_stale(true);
   who.mutable_cluster_status();
   client.submit(
-      {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = patience_ms},
+      {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
       [&](const repl::reply& reply) { take_word(reply, client.last_greeting(), ours, out); });
-  while (client.outstanding() > 0) client.poll(static_cast<int>(patience_ms));
+  while (client.outstanding() > 0) client.poll(static_cast<int>(probe_timeout_ms));
   return out;
 }
 
@@ -129,7 +131,7 @@ std::vector<member_word> ask_others(const remains& r,
   for (std::size_t first = 0; first < others.size(); first += asked_at_once) {
     std::vector<std::future<member_word>> some;
     for (std::size_t i = first; i < std::min(first + asked_at_once, others.size()); ++i)
-      some.push_back(std::async(std::launch::async, ask, others[i], r.owner.cluster, tls));
+      some.push_back(std::async(std::launch::async, probe_member, others[i], r.owner.cluster, tls));
     for (auto& one : some) out.push_back(one.get());
   }
   return out;
@@ -200,7 +202,7 @@ constexpr const char* risk =
     "stay off.\n";
 
 /// 0: it may go on.
-int confirm(const recover_flags& flags, cluster_id lost) {
+int confirm_recovery(const recover_flags& flags, cluster_id lost) {
   std::fputs(risk, stderr);
   std::string typed = flags.cluster;
   if (typed.empty() && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) {
@@ -281,7 +283,7 @@ std::string objection(const remains& r) {
   return {};
 }
 
-int run(const recover_flags& flags) {
+int recover_cluster(const recover_flags& flags) {
   auto tls = client_tls(flags.tls);
   if (!tls) return complain(ctl_exit::usage, tls.error().message, tls.error().hint);
   if (!*tls)  // the others are asked as its node would ask them
@@ -315,7 +317,7 @@ int run(const recover_flags& flags) {
   if (const int no = refuse_while(others); no != 0) return no;
   if (flags.dry_run) return 0;
   std::fflush(stdout);
-  if (const int no = confirm(flags, owner.cluster); no != 0) return no;
+  if (const int no = confirm_recovery(flags, owner.cluster); no != 0) return no;
   end_lease(dir);
   const auto now = consensus::recover(fs, dir, owner,
                                       {.random = random_bits(),
@@ -329,9 +331,9 @@ int run(const recover_flags& flags) {
 
 int run_recover(const strings& args) {
   recover_flags flags;
-  if (const int code = parse_flags(args, flags); code != 0) return code;
-  if (!flags.help) return run(flags);
-  std::fputs(usage, stdout);
+  if (const int code = parse_recover_flags(args, flags); code != 0) return code;
+  if (!flags.help) return recover_cluster(flags);
+  std::fputs(recover_usage, stdout);
   std::fputs(tls_usage, stdout);
   return 0;
 }

@@ -17,7 +17,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* usage =
+constexpr const char* repl_usage =
     "usage: blixard repl [--connect HOST:PORT[,...]] [--tls-ca F --tls-cert F --tls-key F]\n"
     "\n"
     "A shell on a running node. Standard input that is not a terminal is a script: it stops at "
@@ -25,7 +25,7 @@ constexpr const char* usage =
     "first error, with that error's exit code (see blixard ctl --help).\n";
 
 /// Of a script: whoever ends it ends what it has begun.
-int run_lines(client::client& client) {
+int run_piped_lines(client::client& client) {
   const shell::interruption interrupted;
   shell::shell_options options;
   options.stop_fd = interrupted.fd();
@@ -47,7 +47,7 @@ int run_repl(const strings& args) {
   const auto rest = parser.parse(args);
   if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard repl --help");
   if (help) {
-    std::fputs(usage, stdout);
+    std::fputs(repl_usage, stdout);
     std::fputs("\n", stdout);
     std::fputs(tls_usage, stdout);
     return 0;
@@ -57,7 +57,7 @@ int run_repl(const strings& args) {
   if (!way)
     return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
   client::client client(std::move(*way));
-  if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_lines(client);
+  if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_piped_lines(client);
   const auto status = shell::ask_once(client, repl::build::local_status(3000));
   if (!status.ok()) {
     std::fputs(repl::render_failure(status, nullptr).c_str(), stderr);

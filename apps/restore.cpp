@@ -23,7 +23,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr const char* usage =
+constexpr const char* restore_usage =
     "usage: blixard restore FILE --data-dir D [--id N] [--others-are-off]\n"
     "       blixard restore --from URL --secrets FILE --data-dir D [...]\n"
     "\n"
@@ -59,7 +59,7 @@ std::string problem_with_source(const strings& words, const restore_source& from
   return words.empty() ? "there is no file to restore" : "";
 }
 
-int parse_flags(const strings& args, restore_flags& flags) {
+int parse_restore_flags(const strings& args, restore_flags& flags) {
   flag_parser parser;
   std::string id = "1";
   parser.option("--data-dir", flags.data_dir);
@@ -172,7 +172,7 @@ int run_from_target(const restore_flags& flags, storage::file_system& fs) {
   return 0;
 }
 
-int run(const restore_flags& flags) {
+int restore_cluster(const restore_flags& flags) {
   if (const auto there = found_in(flags.data_dir); !there.empty())
     return complain(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
                     "a backup is restored into an empty directory");
@@ -187,9 +187,9 @@ int run(const restore_flags& flags) {
 
 int run_restore(const strings& args) {
   restore_flags flags;
-  if (const int code = parse_flags(args, flags); code != 0) return code;
-  if (!flags.help) return run(flags);
-  std::fputs(usage, stdout);
+  if (const int code = parse_restore_flags(args, flags); code != 0) return code;
+  if (!flags.help) return restore_cluster(flags);
+  std::fputs(restore_usage, stdout);
   return 0;
 }
 

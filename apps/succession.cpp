@@ -17,30 +17,30 @@ namespace blixard::apps {
 namespace {
 
 using namespace std::chrono_literals;
-constexpr auto look_every = 2s;
-constexpr std::uint32_t patience_ms = 400;      // per member
-constexpr std::uint64_t name_every_looks = 32;  // more often at first
-constexpr std::uint32_t names_level = 2;        // from there on members keep the name of a witness
+constexpr auto succession_poll_interval = 2s;
+constexpr std::uint32_t member_timeout_ms = 400;  // per member
+constexpr std::uint64_t name_every_looks = 32;    // more often at first
+constexpr std::uint32_t names_level = 2;  // from there on members keep the name of a witness
 
 struct asker {
   cluster_id cluster;
   const std::shared_ptr<net::tls_credentials>& tls;
 };
 
-std::optional<pb::Answer> ask(const endpoint& where, const asker& as, const slice& question,
-                              frame_kind kind = frame_kind::local) {
+std::optional<pb::Answer> query_member(const endpoint& where, const asker& as,
+                                       const slice& question, frame_kind kind = frame_kind::local) {
   client::client client{{.addresses = {where},
-                         .connect_timeout_ms = patience_ms,
+                         .connect_timeout_ms = member_timeout_ms,
                          .cluster = as.cluster,
                          .tls = as.tls}};
   std::optional<pb::Answer> out;
-  client.submit({.kind = kind, .body = question, .timeout_ms = patience_ms},
+  client.submit({.kind = kind, .body = question, .timeout_ms = member_timeout_ms},
                 [&](const repl::reply& reply) {
                   pb::Answer a;
                   if (reply && a.ParseFromArray(reply->data(), static_cast<int>(reply->size())))
                     out = std::move(a);
                 });
-  while (client.outstanding() > 0) client.poll(static_cast<int>(patience_ms));
+  while (client.outstanding() > 0) client.poll(static_cast<int>(member_timeout_ms));
   return out;
 }
 
@@ -113,7 +113,7 @@ void succession_watch::run() {
 /// Returns whether there is a next look.
 bool succession_watch::wait() {
   std::unique_lock guard(lock_);
-  return !changed_.wait_for(guard, look_every, [this] { return ended_; });
+  return !changed_.wait_for(guard, succession_poll_interval, [this] { return ended_; });
 }
 
 bool succession_watch::is_lonely() const {
@@ -121,7 +121,7 @@ bool succession_watch::is_lonely() const {
     // It never campaigns, so it goes on to believe in a leader of which it hears nothing.
     const auto heard = facts_.flags->read().raft.leader_contact_ns;
     const auto now = net::monotonic_ns();
-    return std::chrono::nanoseconds(now - std::min(now, heard)) > look_every;
+    return std::chrono::nanoseconds(now - std::min(now, heard)) > succession_poll_interval;
   }
   const bool belongs = facts_.flags->leader() && facts_.registered.load(std::memory_order_acquire);
   return !belongs && facts_.registered_disk.load(std::memory_order_acquire) == disk_;
@@ -143,7 +143,7 @@ std::string succession_watch::ask_members() {
     }
     const auto where = parse_endpoint(l.where.to_string());
     if (!where) continue;
-    const auto answer = ask(*where, {facts_.cluster, tls_}, question);
+    const auto answer = query_member(*where, {facts_.cluster, tls_}, question);
     if (!answer) continue;
     if (names_as_left(*answer, facts_.self, applied))
       return "this node was removed from the cluster while it was away";
@@ -166,12 +166,12 @@ std::string succession_watch::ask_members() {
 /// would be added again.
 void succession_watch::tell_address(const endpoint& member, const slice& question) const {
   const asker as{facts_.cluster, tls_};
-  const auto sure = ask(member, as, question, frame_kind::query);
+  const auto sure = query_member(member, as, question, frame_kind::query);
   if (!sure || !names_elsewhere(*sure, facts_.self, disk_, address_)) return;
   pb::AdminRequest request;
   request.mutable_join()->set_node(facts_.self.value());
   request.mutable_join()->set_address(address_);
-  const auto told = ask(member, as, to_slice(request), frame_kind::admin);
+  const auto told = query_member(member, as, to_slice(request), frame_kind::admin);
   if (told && told->error() == 0)
     spdlog::info("the others know now that this node is at {}", address_);
 }
@@ -188,7 +188,7 @@ bool succession_watch::tell_name() const {
   const asker as{facts_.cluster, tls_};
   pb::Query q;
   q.mutable_cluster_status();
-  const auto seen = ask(*where, as, to_slice(q));
+  const auto seen = query_member(*where, as, to_slice(q));
   if (!seen || seen->status().level() < names_level) return false;
   const auto& members = seen->status().members();
   const auto self = std::ranges::find(members, facts_.self.value(), &pb::MemberStatus::id);
@@ -198,7 +198,7 @@ bool succession_watch::tell_name() const {
   request.mutable_join()->set_node(facts_.self.value());
   request.mutable_join()->set_address(self->address());
   request.mutable_join()->set_name(name_);
-  const auto told = ask(*where, as, to_slice(request), frame_kind::admin);
+  const auto told = query_member(*where, as, to_slice(request), frame_kind::admin);
   return told && told->error() == 0;
 }
 

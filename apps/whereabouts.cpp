@@ -12,7 +12,7 @@
 namespace blixard::apps {
 namespace {
 
-constexpr std::uint32_t patience_ms = 1000;
+constexpr std::uint32_t lookup_timeout_ms = 1000;
 
 slice question(node_id about) {
   pb::Query q;
@@ -26,20 +26,20 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
                                         const asks_as& as) {
   if (members.empty()) return std::nullopt;
   client::client client{{.addresses = std::move(members),
-                         .connect_timeout_ms = patience_ms / 4,
+                         .connect_timeout_ms = lookup_timeout_ms / 4,
                          .cluster = as.cluster,
                          .tls = as.tls}};
   std::optional<endpoint> found;
-  client.submit({.kind = frame_kind::local, .body = question(self), .timeout_ms = 2 * patience_ms},
-                [&](const repl::reply& reply) {
-                  pb::Answer a;
-                  if (!reply || !a.ParseFromArray(reply->data(), static_cast<int>(reply->size())) ||
-                      a.nodes().nodes_size() != 1)
-                    return;
-                  if (const auto where = parse_endpoint(a.nodes().nodes(0).address()))
-                    found = *where;
-                });
-  while (client.outstanding() > 0) client.poll(static_cast<int>(patience_ms));
+  client.submit(
+      {.kind = frame_kind::local, .body = question(self), .timeout_ms = 2 * lookup_timeout_ms},
+      [&](const repl::reply& reply) {
+        pb::Answer a;
+        if (!reply || !a.ParseFromArray(reply->data(), static_cast<int>(reply->size())) ||
+            a.nodes().nodes_size() != 1)
+          return;
+        if (const auto where = parse_endpoint(a.nodes().nodes(0).address())) found = *where;
+      });
+  while (client.outstanding() > 0) client.poll(static_cast<int>(lookup_timeout_ms));
   return found;
 }
 
@@ -47,15 +47,15 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
 
 node_id who_is_at(const endpoint& where, const asks_as& as) {
   client::client client{{.addresses = {where},
-                         .connect_timeout_ms = patience_ms,
+                         .connect_timeout_ms = lookup_timeout_ms,
                          .cluster = as.cluster,
                          .tls = as.tls}};
   node_id found;
   client.submit(
-      {.kind = frame_kind::local, .body = question(node_id{1}), .timeout_ms = patience_ms},
+      {.kind = frame_kind::local, .body = question(node_id{1}), .timeout_ms = lookup_timeout_ms},
       [](const repl::reply&) {});
   while (client.outstanding() > 0 && !found) {
-    client.poll(static_cast<int>(patience_ms));
+    client.poll(static_cast<int>(lookup_timeout_ms));
     found = client.connected_node();
   }
   // It may have no place for another client.

@@ -8,13 +8,13 @@
 
 #include "runtime/api/answers.hpp"
 #include "runtime/api/websocket.hpp"
+#include "runtime/base/durations.hpp"
 #include "runtime/base/units.hpp"
 #include "runtime/base/unix_time.hpp"
 
 namespace blixard::api {
 namespace {
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t drain_ms = 2'000;
 /// No more is read while so much waits behind a request.
 constexpr std::size_t ahead_max_bytes = websocket::frame_max_bytes;

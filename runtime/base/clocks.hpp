@@ -2,10 +2,15 @@
 // an argument.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <ctime>
 
 namespace blixard {
+
+[[nodiscard]] constexpr std::uint64_t to_ns(std::chrono::nanoseconds duration) noexcept {
+  return static_cast<std::uint64_t>(duration.count());
+}
 
 [[nodiscard]] inline std::uint64_t time_of(clockid_t clock) noexcept {
   timespec t{};

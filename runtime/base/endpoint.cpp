@@ -8,7 +8,7 @@
 namespace blixard {
 namespace {
 
-tl::unexpected<error> refuse(std::string_view text, std::string_view why) {
+tl::unexpected<error> invalid_endpoint(std::string_view text, std::string_view why) {
   return tl::unexpected(
       make_error(errc::invalid_argument,
                  "\"" + std::string(text) + "\" is not an address: " + std::string(why),
@@ -57,19 +57,19 @@ bool is_v4_loopback(std::string_view host) {
 
 tl::expected<endpoint, error> parse_endpoint(std::string_view text) {
   const auto colon = text.rfind(':');
-  if (colon == std::string_view::npos) return refuse(text, "there is no port");
+  if (colon == std::string_view::npos) return invalid_endpoint(text, "there is no port");
   auto host = text.substr(0, colon);
   const auto port = parse_unsigned(text.substr(colon + 1), 65535);
-  if (!port) return refuse(text, "the port is not a number from 0 to 65535");
+  if (!port) return invalid_endpoint(text, "the port is not a number from 0 to 65535");
   if (host.size() >= 2 && host.front() == '[' && host.back() == ']') {
     host = host.substr(1, host.size() - 2);
-    if (!is_v6(host)) return refuse(text, "bad IPv6 address in the brackets");
+    if (!is_v6(host)) return invalid_endpoint(text, "bad IPv6 address in the brackets");
   } else if (host.empty()) {
-    return refuse(text, "there is no host");
+    return invalid_endpoint(text, "there is no host");
   } else if (host.find(':') != std::string_view::npos) {
-    return refuse(text, "an IPv6 address must be in brackets");
+    return invalid_endpoint(text, "an IPv6 address must be in brackets");
   } else if (!all_of(host, is_host_character)) {
-    return refuse(text, "bad character in the host");
+    return invalid_endpoint(text, "bad character in the host");
   }
   return endpoint{std::string(host), static_cast<std::uint16_t>(*port)};
 }

@@ -50,7 +50,7 @@ std::uint64_t next(std::uint64_t& state) {
   return z ^ (z >> 31);
 }
 
-std::optional<std::uint64_t> number(std::string_view text) {
+std::optional<std::uint64_t> parse_count(std::string_view text) {
   std::uint64_t value = 0;
   const auto parsed = std::from_chars(text.data(), text.data() + text.size(), value);
   if (text.empty() || parsed.ec != std::errc{} || parsed.ptr != text.data() + text.size())
@@ -72,7 +72,7 @@ std::optional<std::uint64_t> errno_of(std::string_view name) {
        {"EPIPE", EPIPE}}};
   for (const auto& [known, value] : names)
     if (known == name) return static_cast<std::uint64_t>(value);
-  return number(name);
+  return parse_count(name);
 }
 
 bool parse_action(std::string_view text, rule& r) {
@@ -89,10 +89,10 @@ bool parse_action(std::string_view text, rule& r) {
     if (value == 0U) return false;
   } else if (name == "sleep") {
     r.what = action::sleep;
-    value = number(argument);
+    value = parse_count(argument);
   } else if (name == "short") {
     r.what = action::shorten;
-    value = number(argument);
+    value = parse_count(argument);
   }
   if (!value) return false;
   r.argument = *value;
@@ -102,7 +102,7 @@ bool parse_action(std::string_view text, rule& r) {
 bool parse_trigger(std::string_view& text, rule& r) {
   const auto at = text.find_first_of("@%");
   if (at == std::string_view::npos) return true;
-  const auto value = number(text.substr(at + 1));
+  const auto value = parse_count(text.substr(at + 1));
   if (!value) return false;
   if (text[at] == '@') {
     if (*value == 0) return false;

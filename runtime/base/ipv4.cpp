@@ -7,7 +7,7 @@ namespace blixard {
 namespace {
 
 /// A number up to `most` that is all of the text, without leading zeros.
-std::optional<std::uint32_t> number(std::string_view text, std::uint32_t most) noexcept {
+std::optional<std::uint32_t> parse_decimal(std::string_view text, std::uint32_t most) noexcept {
   std::uint32_t out = 0;
   const auto* end = text.data() + text.size();
   const auto read = std::from_chars(text.data(), end, out);
@@ -23,7 +23,7 @@ std::optional<ipv4> parse_ipv4(std::string_view text) noexcept {
   for (int i = 0; i < 4; ++i) {
     const auto dot = i == 3 ? text.size() : text.find('.');
     if (dot == std::string_view::npos) return std::nullopt;
-    const auto part = number(text.substr(0, dot), 255);
+    const auto part = parse_decimal(text.substr(0, dot), 255);
     if (!part) return std::nullopt;
     out = out << 8U | *part;
     text.remove_prefix(i == 3 ? dot : dot + 1);
@@ -42,7 +42,7 @@ std::optional<ipv4_range> parse_subnet(std::string_view text) noexcept {
   const auto slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
   const auto first = parse_ipv4(text.substr(0, slash));
-  const auto prefix = number(text.substr(slash + 1), 32);
+  const auto prefix = parse_decimal(text.substr(slash + 1), 32);
   if (!first || !prefix) return std::nullopt;
   const auto hosts = static_cast<ipv4>((std::uint64_t{1} << (32 - *prefix)) - 1);
   if ((*first & hosts) != 0) return std::nullopt;

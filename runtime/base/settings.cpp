@@ -15,7 +15,7 @@ namespace {
 
 using applied = tl::expected<void, error>;
 
-tl::unexpected<error> refuse(std::string message, std::string hint = {}) {
+tl::unexpected<error> invalid_setting(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
@@ -39,13 +39,13 @@ applied store_bool(bool& to, const std::string& v) {
   constexpr std::array no{"false", "no", "off", "0"};
   const bool is_yes = std::ranges::find(yes, word) != yes.end();
   if (!is_yes && std::ranges::find(no, word) == no.end())
-    return refuse("\"" + v + "\" is neither true nor false");
+    return invalid_setting("\"" + v + "\" is neither true nor false");
   to = is_yes;
   return {};
 }
 
 applied store_text(std::string& to, const std::string& v) {
-  if (v.empty()) return refuse("the value is empty");
+  if (v.empty()) return invalid_setting("the value is empty");
   to = v;
   return {};
 }
@@ -63,7 +63,7 @@ applied store_choice(std::string& to, const std::string& v, std::vector<std::str
   }
   std::string all;
   for (const auto& c : choices) all += (all.empty() ? "" : ", ") + c;
-  return refuse("\"" + v + "\" is not one of " + all, did_you_mean(v, choices));
+  return invalid_setting("\"" + v + "\" is not one of " + all, did_you_mean(v, choices));
 }
 
 /// Also by the names that the log itself has for them.
@@ -79,7 +79,7 @@ applied append_endpoints(std::vector<endpoint>& to, const std::string& v) {
   auto some = parse_endpoints(v);
   if (!some) return tl::unexpected(std::move(some.error()));
   for (auto& e : *some) {
-    if (e.port == 0) return refuse("\"" + v + "\": port 0 cannot be dialled");
+    if (e.port == 0) return invalid_setting("\"" + v + "\": port 0 cannot be dialled");
     to.push_back(std::move(e));
   }
   return {};
@@ -88,7 +88,7 @@ applied append_endpoints(std::vector<endpoint>& to, const std::string& v) {
 applied set_advertise(node_config& c, const std::string& v) {
   auto e = parse_endpoint(v);
   if (!e) return tl::unexpected(std::move(e.error()));
-  if (e->port == 0) return refuse("others cannot dial port 0");
+  if (e->port == 0) return invalid_setting("others cannot dial port 0");
   c.advertise = std::move(*e);
   return {};
 }
@@ -103,14 +103,15 @@ applied set_http(node_config& c, const std::string& v) {
 applied add_http_name(node_config& c, const std::string& v) {
   const auto name = in_small_letters(v);
   if (!is_host_name(name))
-    return refuse("\"" + v + "\" is not the name or the address of a host",
-                  "such as cloud.example.org or 192.168.1.10");
+    return invalid_setting("\"" + v + "\" is not the name or the address of a host",
+                           "such as cloud.example.org or 192.168.1.10");
   c.http.names.push_back(name);
   return {};
 }
 
 applied set_name(node_config& c, const std::string& v) {
-  if (!is_dns_label(v)) return refuse("\"" + v + "\" is not a name", std::string(dns_label_hint));
+  if (!is_dns_label(v))
+    return invalid_setting("\"" + v + "\" is not a name", std::string(dns_label_hint));
   c.name = v;
   return {};
 }
@@ -118,13 +119,13 @@ applied set_name(node_config& c, const std::string& v) {
 applied add_label(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   if (equals == std::string::npos || equals == 0)
-    return refuse("\"" + v + "\" is not a label", "write KEY=VALUE, such as zone=a");
-  if (!is_utf8(v)) return refuse("the label " + v.substr(0, equals) + " is not UTF-8");
+    return invalid_setting("\"" + v + "\" is not a label", "write KEY=VALUE, such as zone=a");
+  if (!is_utf8(v)) return invalid_setting("the label " + v.substr(0, equals) + " is not UTF-8");
   const auto key = v.substr(0, equals);
   if (key.size() > limits::name_max_bytes || v.size() - equals - 1 > limits::name_max_bytes)
-    return refuse("\"" + v + "\": key and value of a label have at most 63 bytes");
+    return invalid_setting("\"" + v + "\": key and value of a label have at most 63 bytes");
   if (!c.labels.emplace(key, v.substr(equals + 1)).second)
-    return refuse("label " + key + " is given twice");
+    return invalid_setting("label " + key + " is given twice");
   return {};
 }
 
@@ -132,14 +133,14 @@ applied add_host_device(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   const auto name = v.substr(0, equals);
   if (equals == std::string::npos || !is_dns_label(name))
-    return refuse("\"" + v + "\" is not NAME=ADDRESS", "such as dongle=usb:0529:0001");
+    return invalid_setting("\"" + v + "\" is not NAME=ADDRESS", "such as dongle=usb:0529:0001");
   const auto address = parse_device_address(std::string_view{v}.substr(equals + 1));
   if (!address) return tl::unexpected(address.error());
-  if (c.devices.contains(name)) return refuse("device " + name + " is given twice");
+  if (c.devices.contains(name)) return invalid_setting("device " + name + " is given twice");
   for (const auto& [other, text] : c.devices)
     if (const auto has = parse_device_address(text); has && overlap(*has, *address))
-      return refuse("devices " + other + " and " + name + " are the same one",
-                    "name USB devices of one kind by their ports, such as usb:1-2");
+      return invalid_setting("devices " + other + " and " + name + " are the same one",
+                             "name USB devices of one kind by their ports, such as usb:1-2");
   c.devices.emplace(name, to_string(*address));
   return {};
 }
@@ -155,19 +156,19 @@ applied add_dial(node_config& c, const std::string& v) {
   const auto equals = v.find('=');
   const auto id = parse_unsigned(std::string_view(v).substr(0, equals));
   if (equals == std::string::npos || !id || *id == 0)
-    return refuse("\"" + v + "\" is not ID=HOST:PORT", "such as 2=127.0.0.1:7102");
+    return invalid_setting("\"" + v + "\" is not ID=HOST:PORT", "such as 2=127.0.0.1:7102");
   auto e = parse_endpoint(std::string_view(v).substr(equals + 1));
   if (!e) return tl::unexpected(std::move(e.error()));
-  if (e->port == 0) return refuse("\"" + v + "\": port 0 cannot be dialled");
+  if (e->port == 0) return invalid_setting("\"" + v + "\": port 0 cannot be dialled");
   if (!c.dial.emplace(node_id{*id}, std::move(*e)).second)
-    return refuse("node " + std::to_string(*id) + " is given twice");
+    return invalid_setting("node " + std::to_string(*id) + " is given twice");
   return {};
 }
 
 applied set_id(node_config& c, const std::string& v) {
   auto n = parse_unsigned(v);
   if (!n) return tl::unexpected(std::move(n.error()));
-  if (*n == 0) return refuse("node ids begin at 1");
+  if (*n == 0) return invalid_setting("node ids begin at 1");
   c.id = node_id{*n};
   return {};
 }
@@ -305,37 +306,39 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store(c.seed, parse_unsigned(v)); }},
 };
 
-tl::unexpected<config_error> stop(exit_code code, std::string message, std::string hint = {}) {
+tl::unexpected<config_error> setting_error(exit_code code, std::string message,
+                                           std::string hint = {}) {
   return tl::unexpected(config_error{code, std::move(message), std::move(hint)});
 }
 
 tl::expected<void, config_error> check_membership(const node_config& c) {
-  if (!c.id) return stop(exit_code::usage, "id is missing", "give --id N (1 or more)");
+  if (!c.id) return setting_error(exit_code::usage, "id is missing", "give --id N (1 or more)");
   if (c.data_dir.empty())
-    return stop(exit_code::usage, "data-dir is missing", "give --data-dir DIR");
+    return setting_error(exit_code::usage, "data-dir is missing", "give --data-dir DIR");
   if (c.bootstrap && !c.join.empty())
-    return stop(exit_code::usage, "bootstrap and join exclude each other",
-                "--bootstrap makes a new cluster, --join enters an existing one");
+    return setting_error(exit_code::usage, "bootstrap and join exclude each other",
+                         "--bootstrap makes a new cluster, --join enters an existing one");
   if (c.bootstrap && c.witness)
-    return stop(exit_code::usage, "bootstrap and witness exclude each other",
-                "a cluster begins with a node that has data");
+    return setting_error(exit_code::usage, "bootstrap and witness exclude each other",
+                         "a cluster begins with a node that has data");
   if (c.dial.contains(c.id))
-    return stop(exit_code::configuration, "dial names this node itself",
-                "dial is for the other nodes");
+    return setting_error(exit_code::configuration, "dial names this node itself",
+                         "dial is for the other nodes");
   return {};
 }
 
 tl::expected<void, config_error> check_network(const node_config& c) {
   if (c.tls.configured() && !c.tls.missing().empty())
-    return stop(exit_code::configuration, c.tls.missing() + " is missing",
-                "mutual TLS needs tls-ca, tls-cert and tls-key together");
+    return setting_error(exit_code::configuration, c.tls.missing() + " is missing",
+                         "mutual TLS needs tls-ca, tls-cert and tls-key together");
   if (!c.tls.configured() && !is_loopback(c.bind))
-    return stop(exit_code::configuration,
-                "bind: " + to_string(c.bind) + " is not a loopback address and there is no TLS",
-                "an open port without mutual TLS is refused: `blixard init` and `blixard join` set "
-                "it up. Or give tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
+    return setting_error(
+        exit_code::configuration,
+        "bind: " + to_string(c.bind) + " is not a loopback address and there is no TLS",
+        "an open port without mutual TLS is refused: `blixard init` and `blixard join` set "
+        "it up. Or give tls-ca, tls-cert and tls-key, or bind to 127.0.0.1 or [::1]");
   if ((c.bind.host == "0.0.0.0" || c.bind.host == "::") && !c.advertise)
-    return stop(
+    return setting_error(
         exit_code::configuration,
         "bind: " + to_string(c.bind) + " is not an address that others can connect to",
         "set advertise to the address at which they reach this node, such as 192.168.1.10:7001");
@@ -344,24 +347,25 @@ tl::expected<void, config_error> check_network(const node_config& c) {
 
 tl::expected<void, config_error> check_http(const node_config& c) {
   if (c.http.cert.empty() != c.http.key.empty())
-    return stop(exit_code::configuration, "http-cert and http-key are needed together");
+    return setting_error(exit_code::configuration, "http-cert and http-key are needed together");
   if (c.tls.configured()) return {};
   constexpr const char* get_tls =
       "without TLS a cluster cannot know who asks: `blixard init` sets up one with TLS";
   if (c.http.address && !is_loopback(*c.http.address))
-    return stop(
+    return setting_error(
         exit_code::configuration,
         "http: " + to_string(*c.http.address) + " is not a loopback address and there is no TLS",
         get_tls);
   if (!c.http.cert.empty())
-    return stop(exit_code::configuration, "http-cert is for a cluster with TLS", get_tls);
+    return setting_error(exit_code::configuration, "http-cert is for a cluster with TLS", get_tls);
   return {};
 }
 
 tl::expected<void, config_error> check_timing(const node_config& c) {
   const auto wrong = [](std::string what) {
-    return stop(exit_code::configuration, std::move(what),
-                "tick <= heartbeat, 2 x heartbeat <= shortest election timeout < longest one");
+    return setting_error(
+        exit_code::configuration, std::move(what),
+        "tick <= heartbeat, 2 x heartbeat <= shortest election timeout < longest one");
   };
   if (c.tick_ms == 0) return wrong("tick-ms is 0");
   if (c.heartbeat_ms < c.tick_ms) return wrong("heartbeat-ms is shorter than tick-ms");
@@ -398,9 +402,9 @@ tl::expected<void, config_error> check_sizes(const node_config& c) {
   };
   for (const auto& b : bounds)
     if (b.value < b.min || b.value > b.max)
-      return stop(exit_code::configuration, std::string(b.name) + ": " + std::to_string(b.value) +
-                                                " is not from " + format_size(b.min) + " to " +
-                                                format_size(b.max));
+      return setting_error(exit_code::configuration,
+                           std::string(b.name) + ": " + std::to_string(b.value) + " is not from " +
+                               format_size(b.min) + " to " + format_size(b.max));
   return {};
 }
 

@@ -9,7 +9,8 @@
 namespace blixard {
 namespace {
 
-tl::unexpected<error> refuse(std::string_view text, std::string_view what, std::string_view hint) {
+tl::unexpected<error> invalid_quantity(std::string_view text, std::string_view what,
+                                       std::string_view hint) {
   return tl::unexpected(make_error(errc::invalid_argument,
                                    "\"" + std::string(text) + "\" is not " + std::string(what),
                                    std::string(hint)));
@@ -88,18 +89,18 @@ std::string with_unit(double value, const char* unit) {
 tl::expected<std::uint64_t, error> parse_size(std::string_view text) {
   constexpr std::string_view hint = "sizes are bytes, or a number with K, M, G, T: 256M, 2G";
   quantity q;
-  if (!split_quantity(text, q)) return refuse(text, "a size", hint);
+  if (!split_quantity(text, q)) return invalid_quantity(text, "a size", hint);
   const int power = size_power(q.unit);
-  if (power < 0) return refuse(text, "a size (unknown unit)", hint);
+  if (power < 0) return invalid_quantity(text, "a size (unknown unit)", hint);
   const std::uint64_t factor = std::uint64_t{1} << (10 * power);
   constexpr auto max = static_cast<std::uint64_t>(INT64_MAX);
   if (q.whole) {
-    if (q.exact > max / factor) return refuse(text, "a size that fits in 63 bits", hint);
+    if (q.exact > max / factor) return invalid_quantity(text, "a size that fits in 63 bits", hint);
     return q.exact * factor;
   }
   const double bytes = q.value * static_cast<double>(factor);
-  if (bytes >= 9.2e18) return refuse(text, "a size that fits in 63 bits", hint);
-  if (bytes != std::floor(bytes)) return refuse(text, "a whole number of bytes", hint);
+  if (bytes >= 9.2e18) return invalid_quantity(text, "a size that fits in 63 bits", hint);
+  if (bytes != std::floor(bytes)) return invalid_quantity(text, "a whole number of bytes", hint);
   return static_cast<std::uint64_t>(bytes);
 }
 
@@ -138,11 +139,12 @@ tl::expected<std::uint64_t, error> parse_duration_ms(std::string_view text) {
   constexpr std::string_view hint =
       "durations are seconds, or a number with ms, s, m, h, d: 250ms, 2s";
   quantity q;
-  if (!split_quantity(text, q)) return refuse(text, "a duration", hint);
+  if (!split_quantity(text, q)) return invalid_quantity(text, "a duration", hint);
   const double unit = duration_unit_ms(q.unit);
-  if (unit == 0) return refuse(text, "a duration (unknown unit)", hint);
+  if (unit == 0) return invalid_quantity(text, "a duration (unknown unit)", hint);
   const double ms = q.value * unit;
-  if (ms > 366.0 * 24 * 3'600'000) return refuse(text, "a duration of at most a year", hint);
+  if (ms > 366.0 * 24 * 3'600'000)
+    return invalid_quantity(text, "a duration of at most a year", hint);
   return static_cast<std::uint64_t>(std::llround(ms));
 }
 
@@ -183,9 +185,9 @@ tl::expected<std::uint64_t, error> parse_unsigned(std::string_view text, std::ui
   const char* end = text.data() + text.size();
   const auto r = std::from_chars(text.data(), end, value);
   if (text.empty() || r.ptr != end || r.ec == std::errc::invalid_argument)
-    return refuse(text, "a whole number", "");
+    return invalid_quantity(text, "a whole number", "");
   if (r.ec != std::errc{} || value > max)
-    return refuse(text, "a number up to " + std::to_string(max), "");
+    return invalid_quantity(text, "a number up to " + std::to_string(max), "");
   return value;
 }
 
@@ -194,11 +196,11 @@ tl::expected<double, error> parse_fraction(std::string_view text, fraction_range
   const char* end = text.data() + text.size();
   const auto r = std::from_chars(text.data(), end, value);
   if (text.empty() || r.ptr != end || r.ec != std::errc{} || !std::isfinite(value))
-    return refuse(text, "a number", "");
+    return invalid_quantity(text, "a number", "");
   if (value < range.min || value > range.max) {
     char limits[64];
     std::snprintf(limits, sizeof limits, "a number from %g to %g", range.min, range.max);
-    return refuse(text, limits, "");
+    return invalid_quantity(text, limits, "");
   }
   return value;
 }

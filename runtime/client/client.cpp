@@ -11,12 +11,12 @@
 #include "messages/cluster.pb.h"
 #include "messages/unique_fd.hpp"
 #include "runtime/base/clocks.hpp"
+#include "runtime/base/durations.hpp"
 #include "runtime/client/client_lane.hpp"
 
 namespace blixard::client {
 namespace {
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t never = UINT64_MAX;
 // How long to believe that a node leads. Then a request finds out anew, so that nobody hangs on to
 // one that was cut off from the others.

@@ -12,7 +12,7 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::uint64_t again_ns = 2'000'000'000;
+constexpr std::uint64_t copy_retry_ns = 2'000'000'000;
 
 }  // namespace
 
@@ -23,7 +23,8 @@ std::vector<slice> copy_requests::due(const state::machine& m, std::int64_t unix
   if (inventory->level == 0) return out;
   const auto vms = m.vms_after(last_, per_tick);
   last_ = vms.size() < per_tick ? vm_id{} : vm_id{vms.back()->id()};
-  std::erase_if(asked_, [now_ns](const auto& asked) { return now_ns - asked.second >= again_ns; });
+  std::erase_if(asked_,
+                [now_ns](const auto& asked) { return now_ns - asked.second >= copy_retry_ns; });
   for (const auto& vm : vms) {
     const vm_id id{vm->id()};
     if (asked_.contains(id)) continue;

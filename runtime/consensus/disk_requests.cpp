@@ -12,7 +12,7 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::uint64_t again_ns = 2'000'000'000;
+constexpr std::uint64_t disk_retry_ns = 2'000'000'000;
 
 }  // namespace
 
@@ -60,7 +60,8 @@ std::vector<slice> disk_requests::due(const state::machine& m, std::int64_t unix
   std::vector<slice> out;
   if (m.inventory()->level == 0) return out;
   look_at_nodes(m, now_ns);
-  std::erase_if(asked_, [now_ns](const auto& asked) { return now_ns - asked.second >= again_ns; });
+  std::erase_if(asked_,
+                [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
   const auto disks = m.disks_after(last_, per_tick);
   last_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
   for (const auto& disk : disks) {

@@ -57,7 +57,7 @@ T big(T value) noexcept {
 }
 
 template <class T>
-T get(std::span<const std::byte> from, std::size_t at) noexcept {
+T read_big_endian(std::span<const std::byte> from, std::size_t at) noexcept {
   T value;
   std::memcpy(&value, from.data() + at, sizeof value);
   return big(value);
@@ -173,9 +173,9 @@ bool nbd_server::take_flags() {
 tl::expected<bool, error> nbd_server::take_option() {
   const auto bytes = unread();
   if (bytes.size() < option_header_bytes) return false;
-  const auto what = get<std::uint32_t>(bytes, 8);
-  const auto size = get<std::uint32_t>(bytes, 12);
-  if (get<std::uint64_t>(bytes, 0) != option_magic || size > option_max_bytes)
+  const auto what = read_big_endian<std::uint32_t>(bytes, 8);
+  const auto size = read_big_endian<std::uint32_t>(bytes, 12);
+  if (read_big_endian<std::uint64_t>(bytes, 0) != option_magic || size > option_max_bytes)
     return tl::unexpected(make_error(errc::invalid_argument, "QEMU's end does not speak NBD"));
   if (bytes.size() < option_header_bytes + size) return false;
   begin_ += option_header_bytes + size;
@@ -234,17 +234,18 @@ std::optional<nbd_request> nbd_server::next() {
     }
     const auto bytes = unread();
     if (bytes.size() < request_bytes) return std::nullopt;
-    const auto flags = get<std::uint16_t>(bytes, 4);
-    const auto what = get<std::uint16_t>(bytes, 6);
+    const auto flags = read_big_endian<std::uint16_t>(bytes, 4);
+    const auto what = read_big_endian<std::uint16_t>(bytes, 6);
     nbd_request r{.durable = (flags & command::flag_fua) != 0,
-                  .handle = get<std::uint64_t>(bytes, 8),
-                  .offset = get<std::uint64_t>(bytes, 16),
-                  .length = get<std::uint32_t>(bytes, 24),
+                  .handle = read_big_endian<std::uint64_t>(bytes, 8),
+                  .offset = read_big_endian<std::uint64_t>(bytes, 16),
+                  .length = read_big_endian<std::uint32_t>(bytes, 24),
                   .data = {}};
     const bool has_data = what == command::read || what == command::write;
     const bool fits = r.length <= bytes_ && r.offset <= bytes_ - r.length &&
                       (!has_data || r.length <= request_max_bytes);
-    if (get<std::uint32_t>(bytes, 0) != request_magic || (what == command::write && !fits)) {
+    if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
+        (what == command::write && !fits)) {
       lose();  // what follows cannot be told apart
       return std::nullopt;
     }

@@ -87,7 +87,7 @@ std::vector<std::string> way_up(const std::string& root, std::string_view contro
 }
 
 /// Numbers of a file; nothing where it has words ("max") or is not there.
-std::optional<std::uint64_t> number_in(const std::string& path) {
+std::optional<std::uint64_t> read_number(const std::string& path) {
   const auto text = read_file(path, 64);
   std::uint64_t value = 0;
   if (!text || std::from_chars(text->data(), text->data() + text->size(), value).ec != std::errc{})
@@ -159,19 +159,19 @@ std::string own_cgroup(const std::string& root) {
 cgroup_limits limits_of_own_cgroup(const std::string& root) {
   cgroup_limits out;
   for (const auto& at : way_up(root, "")) {
-    lower(out.memory_bytes, number_in(at + "/memory.max").value_or(0));
+    lower(out.memory_bytes, read_number(at + "/memory.max").value_or(0));
     std::istringstream time{read_file(at + "/cpu.max", 64).value_or("")};
     std::uint64_t quota = 0;
     std::uint64_t period = 0;
     if (time >> quota >> period) lower(out.vcpus, whole_processors(quota, period));
   }
   for (const auto& at : way_up(root, "memory")) {
-    const auto bytes = number_in(at + "/memory.limit_in_bytes").value_or(0);
+    const auto bytes = read_number(at + "/memory.limit_in_bytes").value_or(0);
     if (bytes < nothing) lower(out.memory_bytes, bytes);
   }
   for (const auto& at : way_up(root, "cpu"))
-    lower(out.vcpus, whole_processors(number_in(at + "/cpu.cfs_quota_us").value_or(0),
-                                      number_in(at + "/cpu.cfs_period_us").value_or(0)));
+    lower(out.vcpus, whole_processors(read_number(at + "/cpu.cfs_quota_us").value_or(0),
+                                      read_number(at + "/cpu.cfs_period_us").value_or(0)));
   return out;
 }
 

@@ -71,7 +71,7 @@ struct mark {
   std::uint64_t held = 0;  // bytes of a line without an end that were there and not told
 };
 
-std::string encode(const mark& m) {
+std::string encode_mark(const mark& m) {
   return std::to_string(m.file) + "." + std::to_string(m.offset) + "." + std::to_string(m.held);
 }
 
@@ -208,9 +208,9 @@ std::vector<std::string> read_own_lines(const std::string& path, std::size_t lin
 console_part read_last(const std::string& path, std::size_t lines, console_limits limits) {
   const auto files = open_log(path, limits);
   console_part result;
-  result.next = encode({});
+  result.next = encode_mark({});
   if (files.empty()) return result;
-  result.next = encode({files.back().id, files.back().size, 0});
+  result.next = encode_mark({files.back().id, files.back().size, 0});
   const std::string text = read_end(files, lines);
   if (text.empty()) return result;
   std::size_t room = blixard::limits::list_max_bytes;
@@ -252,7 +252,7 @@ console_part read_since(const std::string& path, const std::string& after, conso
     held = 0;
   }
   const auto next = forward(files, *at, text.size() - held);
-  result.next = encode({files[next.file].id, next.offset, held});
+  result.next = encode_mark({files[next.file].id, next.offset, held});
   return result;
 }
 

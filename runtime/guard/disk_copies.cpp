@@ -16,7 +16,7 @@ constexpr std::array change_names{"progress", "open",  "close",  "out",      "re
 constexpr std::array state_names{"in_sync", "out", "rewritten"};
 
 template <class Enum, std::size_t N>
-Enum by_name(const std::array<const char*, N>& names, const json& name) {
+Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
   for (std::size_t i = 0; i < N; ++i)
     if (name == names[i]) return static_cast<Enum>(i);
   throw std::out_of_range("unknown word " + name.dump());
@@ -101,7 +101,7 @@ tl::expected<copies::decision, error> decode_decision(std::string_view text) {
               .came_with = vm->at("came_with").get<std::uint64_t>()};
     for (const auto& c : j.at("copies"))
       d.copies.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
-                          .state = by_name<copy_state>(state_names, c.at("state")),
+                          .state = enum_from_json<copy_state>(state_names, c.at("state")),
                           .stamp = c.at("stamp").get<std::uint64_t>(),
                           .placed = c.at("placed").get<std::uint64_t>(),
                           .address = c.at("address").get<std::string>()});
@@ -113,7 +113,7 @@ tl::expected<copies::wish, error> decode_wish(std::string_view text) {
   return decode([&] {
     const json j = json::parse(text);
     copies::wish w;
-    w.what = by_name<change>(change_names, j.at("what"));
+    w.what = enum_from_json<change>(change_names, j.at("what"));
     w.generation = j.at("generation").get<std::uint64_t>();
     w.copy = node_id{j.at("copy").get<std::uint64_t>()};
     w.percent = j.at("percent").get<std::uint32_t>();

@@ -14,7 +14,7 @@ namespace blixard::vm {
 namespace {
 
 /// What a person should know of the disks here, and of copies that are not as good.
-std::string describe(const disks::relay_thread::news& news) {
+std::string describe_news(const disks::relay_thread::news& news) {
   std::string out = news.unreadable;
   for (const auto& c : news.copies) {
     if (c.why.empty()) continue;
@@ -115,7 +115,7 @@ void guard_disks::hear(guard_state& state) {
   state.halted = should_ != guest::runs;
   state.closed = closed_;
   state.wish = news.wish ? encode(*news.wish) : std::string{};
-  state.copies = describe(news);
+  state.copies = describe_news(news);
   for (const auto& note : news.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
 }
 

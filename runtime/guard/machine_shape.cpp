@@ -44,7 +44,7 @@ bool is_plain(std::string_view word, std::string_view signs) {
 }
 
 /// The number at the end of a name that resize() has given.
-std::uint64_t number_in(std::string_view name) {
+std::uint64_t device_number(std::string_view name) {
   const auto digits = name.substr(name.find_last_not_of("0123456789") + 1);
   std::uint64_t out = 0;
   std::from_chars(digits.data(), digits.data() + digits.size(), out);
@@ -96,7 +96,7 @@ class describing : public std::enable_shared_from_this<describing> {
       const auto path = cpu.at("qom-path").get<std::string>();
       const auto& place = cpu.at("props");
       if (path.starts_with("/machine/peripheral/"))
-        shape_.more_processors.push_back({static_cast<std::uint32_t>(number_in(path)),
+        shape_.more_processors.push_back({static_cast<std::uint32_t>(device_number(path)),
                                           place.value("socket-id", 0U), place.value("core-id", 0U),
                                           place.value("thread-id", 0U)});
     }
@@ -108,7 +108,7 @@ class describing : public std::enable_shared_from_this<describing> {
     for (const auto& device : all) {
       const auto& is = device.at("data");
       shape_.more_memory.push_back(
-          {number_in(is.at("id").get<std::string>()), is.at("slot").get<std::uint32_t>(),
+          {device_number(is.at("id").get<std::string>()), is.at("slot").get<std::uint32_t>(),
            is.at("addr").get<std::uint64_t>(), is.at("size").get<std::uint64_t>()});
     }
   }

@@ -85,7 +85,7 @@ bool write_at(int fd, std::span<const char> bytes, std::uint64_t at) {
          }) == std::ssize(bytes);
 }
 
-tl::expected<void, error> read_at(int fd, std::span<char> bytes, std::uint64_t at) {
+tl::expected<void, error> read_exactly(int fd, std::span<char> bytes, std::uint64_t at) {
   const auto n = in_full(bytes.size(), [&](std::size_t done) {
     return ::pread(fd, &bytes[done], bytes.size() - done, static_cast<off_t>(at + done));
   });
@@ -94,7 +94,7 @@ tl::expected<void, error> read_at(int fd, std::span<char> bytes, std::uint64_t a
   return {};
 }
 
-std::string text_of(const memory_header& h) {
+std::string header_text(const memory_header& h) {
   return json{{"machine", encode(h.machine)},
               {"qemu", h.qemu},
               {"placed", h.placed},
@@ -193,7 +193,7 @@ tl::expected<void, error> memory_writer::take(int from, std::atomic<std::uint64_
 tl::expected<void, error> memory_writer::finish(memory_header header) {
   header.stream_bytes = stream_bytes_;
   header.stream_crc = crc_;
-  const auto text = text_of(header);
+  const auto text = header_text(header);
   if (sizeof(preamble) + text.size() > head_bytes)
     return tl::unexpected(make_error(errc::too_large, "its machine has too many devices"));
   const preamble first{memory_magic, static_cast<std::uint32_t>(text.size()),
@@ -216,13 +216,14 @@ tl::expected<memory_file, error> memory_file::open(const std::string& path) {
   struct stat info {};
   if (!file || ::fstat(file.get(), &info) != 0) return cannot("open");
   std::array<char, sizeof(preamble)> bytes{};
-  if (auto got = read_at(file.get(), bytes, 0); !got) return tl::unexpected(got.error());
+  if (auto got = read_exactly(file.get(), bytes, 0); !got) return tl::unexpected(got.error());
   preamble first;
   std::memcpy(&first, bytes.data(), sizeof first);
   if (first.magic != memory_magic || first.length > head_bytes - sizeof first)
     return damaged("it does not begin as saved memory does");
   std::string text(first.length, '\0');
-  if (auto got = read_at(file.get(), text, sizeof first); !got) return tl::unexpected(got.error());
+  if (auto got = read_exactly(file.get(), text, sizeof first); !got)
+    return tl::unexpected(got.error());
   if (crc32c(crc_start, text.data(), text.size()) != first.crc)
     return damaged("the checksum of its header is wrong");
   auto found = header_in(text);
@@ -240,7 +241,7 @@ tl::expected<void, error> memory_file::give(int to, std::atomic<std::uint64_t>& 
   for (std::uint64_t given = 0; given < header.stream_bytes;) {
     const std::size_t size = std::min(block_bytes, header.stream_bytes - given);
     const auto at = place_behind(given);
-    if (auto got = read_at(fd.get(), {block.data(), size + crc_bytes}, at); !got) return got;
+    if (auto got = read_exactly(fd.get(), {block.data(), size + crc_bytes}, at); !got) return got;
     crc = crc32c(crc, block.data(), size);
     given += size;
     if (std::memcmp(&crc, &block[size], crc_bytes) != 0 ||

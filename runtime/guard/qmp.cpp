@@ -41,7 +41,7 @@ unique_fd stream_socket() {
   return unique_fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
 }
 
-std::string text_of(const json& object, const char* key) {
+std::string string_member(const json& object, const char* key) {
   const auto found = object.find(key);
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string{};
 }
@@ -51,7 +51,9 @@ std::uint64_t id_of(const json& object) {
   return found != object.end() && found->is_number_unsigned() ? found->get<std::uint64_t>() : 0;
 }
 
-std::string dump(const json& j) { return j.dump(-1, ' ', false, json::error_handler_t::replace); }
+std::string json_line(const json& j) {
+  return j.dump(-1, ' ', false, json::error_handler_t::replace);
+}
 
 }  // namespace
 
@@ -66,14 +68,14 @@ qmp_message parse_qmp(std::string_view line) {
     m.kind = qmp_kind::greeting;
   } else if (j.contains("return")) {
     m.kind = qmp_kind::result;
-    m.text = dump(j.at("return"));
+    m.text = json_line(j.at("return"));
   } else if (const auto e = j.find("error"); e != j.end() && e->is_object()) {
     m.kind = qmp_kind::failure;
-    m.name = text_of(*e, "class");
-    m.text = text_of(*e, "desc");
-  } else if (m.name = text_of(j, "event"); !m.name.empty()) {
+    m.name = string_member(*e, "class");
+    m.text = string_member(*e, "desc");
+  } else if (m.name = string_member(j, "event"); !m.name.empty()) {
     m.kind = qmp_kind::event;
-    if (j.contains("data")) m.text = dump(j.at("data"));
+    if (j.contains("data")) m.text = json_line(j.at("data"));
   }
   return m;
 }
@@ -81,12 +83,12 @@ qmp_message parse_qmp(std::string_view line) {
 std::string encode_qmp(std::string_view command, std::uint64_t id, std::string_view arguments) {
   json j{{"execute", command}, {"id", id}};
   if (!arguments.empty()) j["arguments"] = json::parse(arguments, nullptr, false);
-  return dump(j) + "\n";
+  return json_line(j) + "\n";
 }
 
 std::string json_text(std::string_view object, const char* key) {
   const json j = json::parse(object, nullptr, false);
-  return j.is_object() ? text_of(j, key) : std::string{};
+  return j.is_object() ? string_member(j, key) : std::string{};
 }
 
 bool json_flag(std::string_view object, const char* key) {

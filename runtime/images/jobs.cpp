@@ -35,7 +35,7 @@ constexpr int tries = 20;
 constexpr auto try_again = 500ms;
 constexpr auto task_begins_within = 60s;
 
-pb::Answer refusal(const error& e) {
+pb::Answer error_answer(const error& e) {
   pb::Answer a;
   a.set_error(static_cast<std::uint32_t>(e.code));
   a.set_message(e.message);
@@ -154,7 +154,7 @@ tl::expected<std::uint64_t, error> jobs::write_piece(const pb::Upload& piece) co
 
 pb::Answer jobs::upload(const pb::Upload& piece, const pb::Who& who) {
   const auto there = upload_for_task(piece, who);
-  if (!there) return refusal(there.error());
+  if (!there) return error_answer(there.error());
   pb::Answer a;
   a.mutable_job()->set_id(piece.id());
   a.mutable_job()->set_done_bytes(*there);
@@ -201,7 +201,7 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
     auto e =
         make_error(errc::overloaded, "this node is already importing as many images as it can");
     e.retry_after_ms = 1000;
-    return refusal(e);
+    return error_answer(e);
   }
   auto& j = *(all_[wanted.id()] = std::make_unique<job>());
   j.wanted = wanted;
@@ -224,8 +224,9 @@ pb::Answer jobs::start(const pb::JobStart& wanted, const pb::Who& who) {
 pb::Answer jobs::show(std::uint64_t id) const {
   const auto it = all_.find(id);
   if (it == all_.end())
-    return refusal(make_error(errc::not_found, "this node does not know this job",
-                              "the node was restarted in the meantime: run the command again"));
+    return error_answer(
+        make_error(errc::not_found, "this node does not know this job",
+                   "the node was restarted in the meantime: run the command again"));
   it->second->asked = clock::now();
   const std::scoped_lock lock{it->second->mutex};
   pb::Answer a;
@@ -666,7 +667,7 @@ pb::Answer jobs::ask_once(const job& j, const send_fn& send) const {
   std::unique_lock lock{s->mutex};
   for (auto left = answer_within; !s->answer && left > 0s && goes_on(j); left -= 1s)
     s->came.wait_for(lock, 1s);
-  return s->answer ? *s->answer : refusal(make_error(errc::timeout, "no answer in time"));
+  return s->answer ? *s->answer : error_answer(make_error(errc::timeout, "no answer in time"));
 }
 
 }  // namespace blixard::images

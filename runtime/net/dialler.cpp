@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "runtime/base/durations.hpp"
 #include "runtime/net/socket.hpp"
 
 namespace blixard::net {
 namespace {
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t same_refusal_ns = 60'000 * ns_per_ms;
 // Trying soon again does not help one that is refused, but a person may repair it.
 constexpr std::uint32_t failures_when_refused = 16;

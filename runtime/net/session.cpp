@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "runtime/base/durations.hpp"
 #include "runtime/base/fault.hpp"
 #include "runtime/net/word.hpp"
 
@@ -11,7 +12,6 @@ namespace {
 
 using routing::peer_standing;
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr std::uint64_t ping_key = 1;  // a newer ping or its answer replaces a waiting one
 constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
 
@@ -72,7 +72,7 @@ hello own_hello(const transport_config& c) {
   return h;
 }
 
-local_identity identity_of(const transport_config& c) {
+local_identity configured_identity(const transport_config& c) {
   return {c.self, c.cluster, c.level, c.ended};
 }
 
@@ -236,9 +236,9 @@ void session::greet_dialler(const hello& theirs) {
     return refuse(*wrong);
   }
   const auto is = standing_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
-  if (is == peer_standing::member && misses_us(theirs, identity_of(config_)))
+  if (is == peer_standing::member && misses_us(theirs, configured_identity(config_)))
     owner_.on_missed(*this, theirs.cluster);
-  if (const auto wrong = judge_dialler(theirs, identity_of(config_))) return refuse(*wrong);
+  if (const auto wrong = judge_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
   if (is == peer_standing::stranger) {
     const auto why = not_noted(config_.self, theirs.node);
     note_tls_failure(tls_failure::wrong_identity, why);
@@ -276,7 +276,7 @@ void session::hand_over() {
 }
 
 void session::greet_listener(const hello& theirs) {
-  auto wrong = judge_listener(theirs, identity_of(config_), info_.node);
+  auto wrong = judge_listener(theirs, configured_identity(config_), info_.node);
   auto forged = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt;
   const auto is = standing_of(info_.node);
   if (!forged && is == peer_standing::stranger) forged = not_noted(config_.self, info_.node);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "messages/check.hpp"
+#include "runtime/base/durations.hpp"
 #include "runtime/base/names.hpp"
 #include "runtime/base/system.hpp"
 #include "runtime/net/handshake.hpp"
@@ -16,7 +17,6 @@
 namespace blixard::net {
 namespace {
 
-constexpr std::uint64_t ns_per_ms = 1'000'000;
 constexpr int accepts_per_turn = 64;
 // A handshake costs as much as some thousand frames: strangers get that many of a turn, not more.
 constexpr int tls_accepts_per_turn = 8;

@@ -45,10 +45,6 @@ std::string owner_mark(node_id self) {
   return "blixard node " + std::to_string(self.value()) + ".";
 }
 
-tl::unexpected<error> cannot(std::string why) {
-  return tl::unexpected(make_error(errc::unsupported, std::move(why)));
-}
-
 /// Held as long as the process lives, by its network namespace.
 unique_fd take_namespace() {
   unique_fd fd{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
@@ -129,22 +125,23 @@ std::vector<flow_judge> judges_of(const plan& wanted) {
 
 tl::expected<carrier, error> carrier::take() {
   carrier out;
-  if (!may_manage_network()) return cannot("the node is not root and does not have CAP_NET_ADMIN");
+  if (!may_manage_network())
+    return unsupported("the node is not root and does not have CAP_NET_ADMIN");
   if (::access("/dev/net/tun", R_OK | W_OK) != 0)
-    return cannot(system_error("/dev/net/tun").message);
+    return unsupported(system_error("/dev/net/tun").message);
   for (const auto& [name, path, package] :
        {std::tuple{"ip", &out.ip_, "iproute2"}, std::tuple{"bridge", &out.bridge_, "iproute2"},
         std::tuple{"nft", &out.nft_, "nftables"}}) {
     *path = find_tool(name);
     if (path->empty())
-      return cannot(std::string{name} + " is not installed (apt-get install " + package + ")");
+      return unsupported(std::string{name} + " is not installed (apt-get install " + package + ")");
   }
   out.taken_ = take_namespace();
-  if (!out.taken_) return cannot("another node already manages the network of this host");
+  if (!out.taken_) return unsupported("another node already manages the network of this host");
   if (const auto asked = run_tool({out.nft_, "list", "tables"}); !asked.ok())
-    return cannot("nft does not work: " + asked.reason());
+    return unsupported("nft does not work: " + asked.reason());
   if (::faccessat(AT_FDCWD, "/proc/sys/net/ipv4/ip_forward", W_OK, AT_EACCESS) != 0)
-    return cannot("the node cannot turn on packet forwarding in the kernel");
+    return unsupported("the node cannot turn on packet forwarding in the kernel");
   return out;
 }
 

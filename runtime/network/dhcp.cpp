@@ -16,7 +16,7 @@ enum option : std::uint8_t {
   pad = 0,
   subnet_mask = 1,
   router = 3,
-  name_servers = 6,
+  dns_servers = 6,
   host_name = 12,
   domain_name = 15,
   interface_mtu = 26,
@@ -31,7 +31,7 @@ enum option : std::uint8_t {
 enum message : std::uint8_t { discover = 1, offer = 2, request = 3, ack = 5, nak = 6, inform = 8 };
 
 /// The value of an option; nothing where there is none, or the list of them is broken before it.
-std::optional<std::string_view> find(std::string_view options, option wanted) {
+std::optional<std::string_view> find_option(std::string_view options, option wanted) {
   while (!options.empty()) {
     const auto code = static_cast<std::uint8_t>(options[0]);
     if (code == end) return std::nullopt;
@@ -48,7 +48,7 @@ std::optional<std::string_view> find(std::string_view options, option wanted) {
   return std::nullopt;
 }
 
-void add(std::string& to, option code, std::string_view value) {
+void add_option(std::string& to, option code, std::string_view value) {
   to.push_back(static_cast<char>(code));
   to.push_back(static_cast<char>(value.size()));
   to += value;
@@ -56,7 +56,7 @@ void add(std::string& to, option code, std::string_view value) {
 
 /// What is to be said to that; 0: nothing.
 std::uint8_t kind_of_answer(std::string_view question, std::string_view options, const lease& l) {
-  const auto type = find(options, message_type);
+  const auto type = find_option(options, message_type);
   if (!type || type->size() != 1) return 0;
   switch ((*type)[0]) {
     case discover:
@@ -68,9 +68,10 @@ std::uint8_t kind_of_answer(std::string_view question, std::string_view options,
     default:
       return 0;
   }
-  if (const auto server = find(options, server_id); server && *server != big_endian(l.gateway))
+  if (const auto server = find_option(options, server_id);
+      server && *server != big_endian(l.gateway))
     return 0;  // it has chosen another one's offer
-  const auto wanted = find(options, requested_address).value_or(question.substr(12, 4));
+  const auto wanted = find_option(options, requested_address).value_or(question.substr(12, 4));
   return wanted == big_endian(l.address) ? ack : nak;
 }
 
@@ -84,7 +85,7 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
   const auto options = question.substr(options_at);
   const auto kind = kind_of_answer(question, options, l);
   if (kind == 0) return {};
-  const bool informs = find(options, message_type) == std::string_view{"\x08", 1};
+  const bool informs = find_option(options, message_type) == std::string_view{"\x08", 1};
   std::string out{"\x02\x01\x06\x00", 4};
   out += question.substr(4, 4);   // which transaction
   out += std::string(2, '\0');    // seconds
@@ -96,18 +97,19 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
   out += question.substr(28, 16);  // its hardware address
   out += std::string(192, '\0');   // names of server and file
   out += cookie;
-  add(out, message_type, std::string(1, static_cast<char>(kind)));
-  add(out, server_id, big_endian(l.gateway));
-  if (const auto client = find(options, client_id)) add(out, client_id, *client);  // RFC 6842
+  add_option(out, message_type, std::string(1, static_cast<char>(kind)));
+  add_option(out, server_id, big_endian(l.gateway));
+  if (const auto client = find_option(options, client_id))
+    add_option(out, client_id, *client);  // RFC 6842
   if (kind != nak) {
-    if (!informs) add(out, lease_time, big_endian(lease_seconds));
-    add(out, subnet_mask, big_endian(~(l.subnet.last - l.subnet.first)));
-    if (l.is_first) add(out, router, big_endian(l.gateway));
-    if (l.is_first) add(out, name_servers, big_endian(l.gateway));
-    add(out, host_name, l.hostname);
-    add(out, domain_name, vm_domain);
-    add(out, interface_mtu, big_endian(l.mtu, 2));
-    if (!l.address6.empty()) add(out, address6, l.address6);
+    if (!informs) add_option(out, lease_time, big_endian(lease_seconds));
+    add_option(out, subnet_mask, big_endian(~(l.subnet.last - l.subnet.first)));
+    if (l.is_first) add_option(out, router, big_endian(l.gateway));
+    if (l.is_first) add_option(out, dns_servers, big_endian(l.gateway));
+    add_option(out, host_name, l.hostname);
+    add_option(out, domain_name, vm_domain);
+    add_option(out, interface_mtu, big_endian(l.mtu, 2));
+    if (!l.address6.empty()) add_option(out, address6, l.address6);
   }
   out.push_back(static_cast<char>(end));
   constexpr std::size_t least_bytes = 300;  // some clients take no less (RFC 1542)
@@ -117,7 +119,7 @@ std::string dhcp_answer(std::string_view question, const lease& l) {
 
 ipv4 dhcp_destination(std::string_view question, std::string_view answer) {
   constexpr ipv4 everybody = 0xFFFFFFFF;
-  const auto kind = find(answer.substr(options_at), message_type);
+  const auto kind = find_option(answer.substr(options_at), message_type);
   ipv4 own = 0;
   for (const char c : question.substr(12, 4)) own = own << 8U | static_cast<std::uint8_t>(c);
   const bool is_refused = kind && (*kind)[0] == nak;

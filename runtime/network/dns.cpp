@@ -14,7 +14,7 @@ constexpr std::uint16_t type_a = 1;
 constexpr std::uint16_t type_aaaa = 28;
 constexpr std::uint16_t type_options = 41;
 constexpr std::uint16_t class_in = 1;
-constexpr std::uint32_t live_seconds = 5;       // a name may be another VM's soon
+constexpr std::uint32_t ttl_seconds = 5;        // a name may be another VM's soon
 constexpr std::uint32_t question_bytes = 1232;  // that we take: no part of the way is too narrow
 
 // In the second two bytes of a packet.
@@ -33,7 +33,7 @@ std::uint16_t two_bytes(std::string_view from, std::size_t at) {
                                     static_cast<std::uint8_t>(from[at + 1]));
 }
 
-void add(std::string& to, std::uint32_t n, unsigned bytes) {
+void append_number(std::string& to, std::uint32_t n, unsigned bytes) {
   for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
     to.push_back(static_cast<char>(n >> (shift - 8)));
 }
@@ -73,11 +73,11 @@ void find_options(std::string_view packet, dns_question& q) {
 std::string head_of(std::string_view packet, const dns_question& q, unsigned flags,
                     std::size_t records) {
   std::string out{packet.substr(0, 2)};
-  add(out, is_answer | finds_more | (two_bytes(packet, 2) & wants_more) | flags, 2);
-  add(out, 1, 2);
-  add(out, static_cast<std::uint32_t>(records), 2);
-  add(out, 0, 2);
-  add(out, q.has_options ? 1 : 0, 2);
+  append_number(out, is_answer | finds_more | (two_bytes(packet, 2) & wants_more) | flags, 2);
+  append_number(out, 1, 2);
+  append_number(out, static_cast<std::uint32_t>(records), 2);
+  append_number(out, 0, 2);
+  append_number(out, q.has_options ? 1 : 0, 2);
   out += packet.substr(header_bytes, q.end - header_bytes);
   return out;
 }
@@ -85,10 +85,10 @@ std::string head_of(std::string_view packet, const dns_question& q, unsigned fla
 void add_options(std::string& to, const dns_question& q) {
   if (!q.has_options) return;
   to.push_back('\0');  // of no name
-  add(to, type_options, 2);
-  add(to, question_bytes, 2);
-  add(to, (q.version == 0 ? 0 : bad_version) | (q.wants_signatures ? signatures : 0), 4);
-  add(to, 0, 2);
+  append_number(to, type_options, 2);
+  append_number(to, question_bytes, 2);
+  append_number(to, (q.version == 0 ? 0 : bad_version) | (q.wants_signatures ? signatures : 0), 4);
+  append_number(to, 0, 2);
 }
 
 }  // namespace
@@ -124,18 +124,18 @@ std::string dns_answer(std::string_view packet, const dns_question& q, dns_code 
   std::vector<std::string> found;
   if (q.version != 0) code = dns_code::fine;  // the OPT record says what is wrong
   if (q.type == type_a && q.version == 0)
-    for (const auto a : addresses) add(found.emplace_back(), a, 4);
+    for (const auto a : addresses) append_number(found.emplace_back(), a, 4);
   if (q.type == type_aaaa && q.version == 0)
     for (const auto& a : addresses6) found.emplace_back(a.begin(), a.end());
   const bool is_ours = code == dns_code::fine || code == dns_code::no_such_name;
   auto out =
       head_of(packet, q, (is_ours ? of_authority : 0) | static_cast<unsigned>(code), found.size());
   for (const auto& address : found) {
-    add(out, 0xC000U | header_bytes, 2);  // the name of the question
-    add(out, q.type, 2);
-    add(out, class_in, 2);
-    add(out, live_seconds, 4);
-    add(out, static_cast<std::uint32_t>(address.size()), 2);
+    append_number(out, 0xC000U | header_bytes, 2);  // the name of the question
+    append_number(out, q.type, 2);
+    append_number(out, class_in, 2);
+    append_number(out, ttl_seconds, 4);
+    append_number(out, static_cast<std::uint32_t>(address.size()), 2);
     out += address;
   }
   add_options(out, q);

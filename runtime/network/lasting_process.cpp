@@ -16,7 +16,7 @@
 namespace blixard::network {
 namespace {
 
-constexpr int patience_ms = 10'000;
+constexpr int process_timeout_ms = 10'000;
 
 }  // namespace
 
@@ -39,7 +39,7 @@ lasting_process lasting_process::begin(const std::vector<std::string>& argv,
   ready.reset();
   pollfd p{heard.get(), POLLIN, 0};
   char word = 0;
-  if (pid > 0 && ::poll(&p, 1, patience_ms) == 1 && ::read(heard.get(), &word, 1) == 1)
+  if (pid > 0 && ::poll(&p, 1, process_timeout_ms) == 1 && ::read(heard.get(), &word, 1) == 1)
     return {pid, process_start_time(pid).value_or(0)};
   if (pid > 0) ::kill(pid, SIGKILL);
   if (pid > 0) ::waitpid(pid, nullptr, 0);
@@ -65,7 +65,7 @@ void lasting_process::end() const {
   if (!process) return;
   kill_process(process);
   pollfd p{process.get(), POLLIN, 0};
-  ::poll(&p, 1, patience_ms);
+  ::poll(&p, 1, process_timeout_ms);
   ::waitpid(pid, nullptr, WNOHANG);  // nobody else does, where it is a child of this process
 }
 

@@ -34,7 +34,7 @@ one_message take_message(std::string_view& from) {
   return out;
 }
 
-kernel_message meaning_of(const one_message& m) {
+kernel_message decode_message(const one_message& m) {
   return {.type = m.head.nlmsg_type, .sender = m.head.nlmsg_pid, .body = m.body};
 }
 
@@ -112,7 +112,7 @@ bool netlink::list(std::uint16_t type, std::string_view request, const listener&
       if ((m.head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) is_whole = false;
       if (m.head.nlmsg_type == NLMSG_ERROR) return false;
       if (m.head.nlmsg_type == NLMSG_DONE) return is_whole && read_as<int>(m.body) >= 0;
-      each(meaning_of(m));
+      each(decode_message(m));
     }
   }
 }
@@ -142,7 +142,7 @@ bool netlink::take_news(const listener& each) {
     }
     if (part.empty()) return has_all;
     while (!part.empty())
-      if (const auto m = take_message(part); m.head.nlmsg_len != 0) each(meaning_of(m));
+      if (const auto m = take_message(part); m.head.nlmsg_len != 0) each(decode_message(m));
   }
 }
 

@@ -14,11 +14,7 @@
 namespace blixard::network {
 namespace {
 
-constexpr const char* record_name = "network-space";
-
-tl::unexpected<error> cannot(std::string why) {
-  return tl::unexpected(make_error(errc::unsupported, std::move(why)));
-}
+constexpr const char* space_record_name = "network-space";
 
 bool write_to(const char* path, const std::string& text) {
   const unique_fd file{::open(path, O_WRONLY | O_CLOEXEC)};
@@ -38,7 +34,7 @@ bool make_namespaces() {
 
 own_space::own_space(const std::string& folder)
     : folder_(folder),
-      keeper_(lasting_process::find(folder + "/" + record_name)),
+      keeper_(lasting_process::find(folder + "/" + space_record_name)),
       uplink_(folder) {}
 
 tl::expected<void, error> own_space::start_keeper() {
@@ -46,7 +42,7 @@ tl::expected<void, error> own_space::start_keeper() {
   keeper_ = lasting_process::begin({program, "infinity"}, folder_, [](int ready) {
     return make_namespaces() && ::write(ready, "1", 1) == 1;
   });
-  if (keeper_.pid == 0) return cannot("this host does not allow unprivileged user namespaces");
+  if (keeper_.pid == 0) return unsupported("this host does not allow unprivileged user namespaces");
   return {};
 }
 
@@ -58,7 +54,7 @@ tl::expected<void, error> own_space::become_owner() const {
   if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
     return tl::unexpected(system_error("a user namespace"));
   if (!pass_on_network_rights())
-    return cannot("this host does not let unprivileged users manage a network namespace");
+    return unsupported("this host does not let unprivileged users manage a network namespace");
   return {};
 }
 
@@ -77,7 +73,7 @@ tl::expected<own_space, error> own_space::enter(const std::string& data_dir) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
   }
-  out.keeper_.keep(out.folder_ + "/" + record_name);
+  out.keeper_.keep(out.folder_ + "/" + space_record_name);
   if (auto done = out.become_owner(); !done) {
     if (is_new) out.end();
     return tl::unexpected(done.error());
@@ -97,7 +93,7 @@ void own_space::go_there() const {
 void own_space::end() {
   uplink_.end();
   keeper_.end();
-  ::unlink((folder_ + "/" + record_name).c_str());
+  ::unlink((folder_ + "/" + space_record_name).c_str());
 }
 
 }  // namespace blixard::network

@@ -12,7 +12,7 @@
 namespace blixard::network {
 namespace {
 
-constexpr int patience_ms = 1000;
+constexpr int probe_timeout_ms = 1000;
 
 port_answer answer_of(int failed) {
   if (failed == 0) return port_answer::open;
@@ -32,7 +32,7 @@ port_answer probe_port(ipv4 address, std::uint16_t port) {
     return port_answer::open;
   if (errno != EINPROGRESS) return answer_of(errno);
   pollfd p{fd.get(), POLLOUT, 0};
-  if (::poll(&p, 1, patience_ms) <= 0) return port_answer::silent;
+  if (::poll(&p, 1, probe_timeout_ms) <= 0) return port_answer::silent;
   int failed = 0;
   socklen_t size = sizeof failed;
   ::getsockopt(fd.get(), SOL_SOCKET, SO_ERROR, &failed, &size);

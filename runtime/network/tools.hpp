@@ -4,13 +4,21 @@
 #include <chrono>
 #include <string>
 #include <string_view>
+#include <tl/expected.hpp>
+#include <utility>
 #include <vector>
 
+#include "messages/errc.hpp"
 #include "runtime/base/process.hpp"
 
 namespace blixard::network {
 
 using outcome = program_result;
+
+/// The error for something that this host cannot do.
+[[nodiscard]] inline tl::unexpected<error> unsupported(std::string why) {
+  return tl::unexpected(make_error(errc::unsupported, std::move(why)));
+}
 
 [[nodiscard]] inline std::string find_tool(std::string_view name) { return find_program(name); }
 

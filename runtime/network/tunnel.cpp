@@ -22,10 +22,6 @@ std::optional<std::string> key_in(const outcome& said) {
   return said.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
 }
 
-tl::unexpected<error> cannot(std::string why) {
-  return tl::unexpected(make_error(errc::unsupported, std::move(why)));
-}
-
 /// What stands between commas.
 std::set<std::string> parts_of(const std::string& list) {
   std::set<std::string> out;
@@ -59,18 +55,18 @@ tl::expected<tunnel, error> tunnel::open() {
   tunnel out;
   out.ip_ = find_tool("ip");
   out.wg_ = find_tool("wg");
-  if (out.wg_.empty()) return cannot("wg is not installed (apt-get install wireguard-tools)");
+  if (out.wg_.empty()) return unsupported("wg is not installed (apt-get install wireguard-tools)");
   std::optional<std::string> key;
   // wireguard-go is found by the link's name alone, also from another network namespace.
   if (::if_nametoindex(tunnel_link) != 0)
     key = key_in(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
   if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
-  if (!key) return cannot("wg could not generate a private key");
+  if (!key) return unsupported("wg could not generate a private key");
   out.private_key_ = *key;
   const auto open_part = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
-  if (!open_part) return cannot("wg could not derive the public key");
+  if (!open_part) return unsupported("wg could not derive the public key");
   out.public_key_ = *bytes_of_base64(*open_part);
-  if (const auto complaint = out.restore(); !complaint.empty()) return cannot(complaint);
+  if (const auto complaint = out.restore(); !complaint.empty()) return unsupported(complaint);
   return out;
 }
 

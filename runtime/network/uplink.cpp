@@ -25,22 +25,18 @@ using namespace std::chrono_literals;
 using steady = std::chrono::steady_clock;
 
 constexpr const char* program_name = "slirp4netns";
-constexpr const char* record_name = "network-uplink";
+constexpr const char* uplink_record_name = "network-uplink";
 constexpr const char* socket_name = "network.sock";
 constexpr const char* inner_address = "10.0.2.100";  // slirp4netns's own choice
 constexpr const char* localhost = "127.0.0.1";
 constexpr int answer_seconds = 10;
 constexpr auto longest_pause = 60s;
 
-tl::unexpected<error> cannot(std::string why) {
-  return tl::unexpected(make_error(errc::unsupported, std::move(why)));
-}
-
 }  // namespace
 
 tl::expected<void, error> uplink::open(const lasting_process& space) {
   space_ = space;
-  process_ = lasting_process::find(folder_ + "/" + record_name);
+  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
   if (process_.lives()) return {};
   return start(false);
 }
@@ -53,7 +49,8 @@ tl::expected<void, error> uplink::open_again() {
 
 tl::expected<void, error> uplink::start(bool owns_space) {
   const auto program = find_tool(program_name);
-  if (program.empty()) return cannot("slirp4netns is not installed (apt-get install slirp4netns)");
+  if (program.empty())
+    return unsupported("slirp4netns is not installed (apt-get install slirp4netns)");
   ::unlink((folder_ + "/" + socket_name).c_str());
   constexpr int ready_fd = 3;
   const auto there = "/proc/" + std::to_string(space_.pid) + "/ns/";
@@ -68,17 +65,17 @@ tl::expected<void, error> uplink::start(bool owns_space) {
   argv.insert(argv.end(), {there + "net", "tap0"});
   process_ = lasting_process::begin(argv, folder_,
                                     [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
-  if (process_.pid == 0) return cannot("slirp4netns does not work here");
-  process_.keep(folder_ + "/" + record_name);
+  if (process_.pid == 0) return unsupported("slirp4netns does not work here");
+  process_.keep(folder_ + "/" + uplink_record_name);
   return {};
 }
 
 unique_fd uplink::process() const { return open_process(process_.pid, process_.start); }
 
 void uplink::end() {
-  process_ = lasting_process::find(folder_ + "/" + record_name);
+  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
   process_.end();
-  ::unlink((folder_ + "/" + record_name).c_str());
+  ::unlink((folder_ + "/" + uplink_record_name).c_str());
 }
 
 // ---------------------------------------------------------------- ways in

@@ -11,7 +11,9 @@ using ids = std::vector<node_id>;
 
 bool has(const ids& list, node_id id) { return std::ranges::binary_search(list, id); }
 
-tl::unexpected<std::string> refuse(const char* why) { return tl::unexpected<std::string>(why); }
+tl::unexpected<std::string> invalid_change(const char* why) {
+  return tl::unexpected<std::string>(why);
+}
 
 void add(ids& list, node_id id) {
   const auto at = std::ranges::lower_bound(list, id);
@@ -57,7 +59,7 @@ const char* wrong_kind(const conf_state& conf, const conf_change::single& change
 conf_result apply_singles(conf_state conf, std::span<const conf_change::single> changes) {
   for (const auto& change : changes) {
     if (!change.node) continue;  // nobody: a change that was taken back
-    if (const char* why = wrong_kind(conf, change)) return refuse(why);
+    if (const char* why = wrong_kind(conf, change)) return invalid_change(why);
     switch (change.op) {
       case conf_op::voter:
         make_voter(conf, change.node);
@@ -76,7 +78,8 @@ conf_result apply_singles(conf_state conf, std::span<const conf_change::single> 
     }
   }
   if (std::ranges::all_of(conf.voters, [&](node_id id) { return conf.is_witness(id); }))
-    return refuse(conf.voters.empty() ? "no voter would be left" : "only witnesses would be left");
+    return invalid_change(conf.voters.empty() ? "no voter would be left"
+                                              : "only witnesses would be left");
   if (auto ok = check_conf(conf); !ok) return tl::unexpected(ok.error());
   return conf;
 }
@@ -102,31 +105,31 @@ bool is_set(const ids& list) {
 tl::expected<void, std::string> check_conf(const conf_state& conf) {
   for (const ids* list :
        {&conf.voters, &conf.outgoing, &conf.learners, &conf.learners_next, &conf.witnesses})
-    if (!is_set(*list)) return refuse("a list is not sorted or names a node twice");
+    if (!is_set(*list)) return invalid_change("a list is not sorted or names a node twice");
   if (!disjoint(conf.learners, conf.voters) || !disjoint(conf.learners, conf.outgoing))
-    return refuse("a learner is a voter too");
+    return invalid_change("a learner is a voter too");
   if (!disjoint(conf.witnesses, conf.learners) || !disjoint(conf.witnesses, conf.learners_next))
-    return refuse("a witness is a learner");
+    return invalid_change("a witness is a learner");
   if (!std::ranges::includes(conf.outgoing, conf.learners_next))
-    return refuse("a coming learner is not an outgoing voter");
+    return invalid_change("a coming learner is not an outgoing voter");
   if (!disjoint(conf.learners_next, conf.voters))
-    return refuse("a coming learner is an incoming voter");
-  if (!conf.joint() && conf.auto_leave) return refuse("auto_leave without a joint half");
+    return invalid_change("a coming learner is an incoming voter");
+  if (!conf.joint() && conf.auto_leave) return invalid_change("auto_leave without a joint half");
   return {};
 }
 
 conf_result change_simple(const conf_state& from, std::span<const conf_change::single> changes) {
-  if (from.joint()) return refuse("a joint configuration must be left first");
+  if (from.joint()) return invalid_change("a joint configuration must be left first");
   auto next = apply_singles(from, changes);
   if (next && difference(from.voters, next->voters) > 1)
-    return refuse("more than one voter would change without a joint configuration");
+    return invalid_change("more than one voter would change without a joint configuration");
   return next;
 }
 
 conf_result enter_joint(const conf_state& from, std::span<const conf_change::single> changes,
                         bool auto_leave) {
-  if (from.joint()) return refuse("the configuration is joint already");
-  if (from.voters.empty()) return refuse("a configuration without voters cannot be joint");
+  if (from.joint()) return invalid_change("the configuration is joint already");
+  if (from.voters.empty()) return invalid_change("a configuration without voters cannot be joint");
   conf_state joint = from;
   joint.outgoing = joint.voters;
   joint.auto_leave = auto_leave;
@@ -134,7 +137,7 @@ conf_result enter_joint(const conf_state& from, std::span<const conf_change::sin
 }
 
 conf_result leave_joint(const conf_state& from) {
-  if (!from.joint()) return refuse("the configuration is not joint");
+  if (!from.joint()) return invalid_change("the configuration is not joint");
   conf_state next = from;
   for (const node_id id : from.learners_next) add(next.learners, id);
   next.learners_next.clear();

@@ -117,7 +117,7 @@ class backup_fetch final : public procedure {
   node_job job_;
 };
 
-std::string test_text(const pb::Job& job) {
+std::string test_job_text(const pb::Job& job) {
   const auto& fetched = job.fetched();
   return fetched.vm() + ": the backup of " + format_utc(fetched.taken_ms()) +
          " has passed its test after " + std::to_string(fetched.test().seconds()) +
@@ -125,7 +125,7 @@ std::string test_text(const pb::Job& job) {
          "\n";
 }
 
-json test_json(const pb::Job& job) {
+json test_job_json(const pb::Job& job) {
   const auto& fetched = job.fetched();
   return {{"vm", fetched.vm()},
           {"taken_ms", fetched.taken_ms()},
@@ -149,7 +149,7 @@ std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan) {
 }
 
 view test_view() {
-  return plain_view<&pb::Answer::job, test_text, test_json>(pb::Answer::kJobFieldNumber);
+  return plain_view<&pb::Answer::job, test_job_text, test_job_json>(pb::Answer::kJobFieldNumber);
 }
 
 }  // namespace blixard::repl

@@ -27,18 +27,18 @@ constexpr std::string_view a_date = "2026-12-26";
 
 constexpr std::array any_vm_arg{arg_spec{.name = "VM", .kind = completes::vm, .optional = true}};
 constexpr std::array one_vm_arg{arg_spec{.name = "VM", .kind = completes::vm}};
-constexpr std::array list_flags{from_flag, secrets_flag,
-                                flag_spec{.name = "--tenant",
-                                          .value = "T",
-                                          .help = "the tenant [default; without a VM: all]",
-                                          .kind = completes::name}};
+constexpr std::array backup_list_flags{from_flag, secrets_flag,
+                                       flag_spec{.name = "--tenant",
+                                                 .value = "T",
+                                                 .help = "the tenant [default; without a VM: all]",
+                                                 .kind = completes::name}};
 constexpr std::array run_flags{flag_spec{.name = "--policy",
                                          .value = "NAME",
                                          .help = "only by this policy [each one that backs it up]",
                                          .kind = completes::listed,
                                          .choices = "policy"},
                                tenant, time_limit};
-constexpr std::array delete_flags{
+constexpr std::array backup_delete_flags{
     flag_spec{.name = "--taken",
               .value = "TIME",
               .help = "those of this date or time (UTC), as `backup list` shows it"},
@@ -240,7 +240,8 @@ std::string backups_text(const pb::StoreReport& report) {
   return table.str();
 }
 
-std::string report_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+std::string store_report_text(const command_result& r, const invocation& inv,
+                              std::size_t /*columns*/) {
   const auto& report = r.answer->store_report();
   std::string out;
   if (inv.spec->verb == "delete")
@@ -270,7 +271,7 @@ json stored_json(const pb::StoredBackup& b) {
           {"store", store_json(b.store())}};
 }
 
-json report_json(const command_result& r, const invocation* /*inv*/) {
+json store_report_json(const command_result& r, const invocation* /*inv*/) {
   const auto& report = r.answer->store_report();
   auto out = list_json("stores", report.stores(), store_json);
   out.update(list_json("backups", report.backups(), stored_json));
@@ -308,7 +309,7 @@ json runs_json(const command_result& r, const invocation* inv) {
 
 const noun& backup_store_noun() {
   static const noun all{
-      .commands = {{"backup", "list", any_vm_arg, list_flags,
+      .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
                     "list the VMs that have backups on a target, or the backups of one",
                     "backup list web", action::request, errand_request, make_on_target},
                    {"backup", "run", one_vm_arg, run_flags, "back up a VM now, as its policy does",
@@ -316,11 +317,11 @@ const noun& backup_store_noun() {
                     [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
                       return within_time_limit(plan, std::make_unique<run_now>(plan));
                     }},
-                   {"backup", "delete", one_vm_arg, delete_flags,
+                   {"backup", "delete", one_vm_arg, backup_delete_flags,
                     "delete backups of a VM from their target",
                     "backup delete web --taken 2026-12-26", action::request, errand_request,
                     make_on_target}},
-      .views = {{pb::Answer::kStoreReportFieldNumber, report_text, report_json},
+      .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
                 {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
   return all;
 }

@@ -17,7 +17,7 @@ using result = tl::expected<request, error>;
 result vm_show(const invocation& i, const request_context& c);
 
 /// The disks that no VM has, from behind `after` on: the third part of `disk list`.
-result loose_disks(const invocation& list, std::string_view after, const request_context& c);
+result detached_disks(const invocation& list, std::string_view after, const request_context& c);
 
 /// True where the command asks for a change, so that an unknown outcome matters; false for reads
 /// and for commands of the shell itself.

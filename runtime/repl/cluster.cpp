@@ -26,7 +26,7 @@ constexpr std::array join_args{arg_spec{.name = "NODE"}, arg_spec{.name = "HOST:
 constexpr std::array remove_flags{
     yes, flag_spec{.name = "--no-drain", .help = "do not move its VMs and disks away first"}};
 constexpr std::array status_flags{stale, wide};
-constexpr std::array set_flags{
+constexpr std::array cluster_set_flags{
     flag_spec{.name = "--voters",
               .value = "N",
               .help = "how many members vote at most: odd, up to 9 [5]"},
@@ -343,7 +343,7 @@ const noun& cluster_noun() {
                                 "show the leader, the members and the log", "cluster status",
                                 action::request, cluster_status},
                    cluster_plan_command(),
-                   command_spec{"cluster", "set", no_args, set_flags,
+                   command_spec{"cluster", "set", no_args, cluster_set_flags,
                                 "set how many members vote, and how soon VMs fail over",
                                 "cluster set --voters 5", action::request, cluster_set,
                                 make_cluster_set},

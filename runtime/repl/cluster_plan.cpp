@@ -147,7 +147,7 @@ constexpr std::array<fate_words, pb::Fate::What_ARRAYSIZE> fates{
 constexpr int first_without_node = pb::Fate::NO_ROOM;
 
 /// Of a newer program: one of those that get no node.
-const fate_words& words_of(int what) {
+const fate_words& outcome_labels(int what) {
   static constexpr fate_words unknown{"unknown", "gets no node", "get no node"};
   return pb::Fate::What_IsValid(what) ? fates[static_cast<std::size_t>(what)] : unknown;
 }
@@ -165,14 +165,14 @@ bool has_majority(const pb::Forecast& f) {
 bool is_all_right(const pb::Forecast& f) { return has_majority(f) && without_node(f) == 0; }
 
 /// "3 VMs find no room and 1 waits for its disk", of the fates from `first` on.
-std::string counts_text(const pb::Forecast& f, int first) {
+std::string forecast_counts_text(const pb::Forecast& f, int first) {
   std::vector<std::string> parts;
   for (int what = first; what < f.counts_size(); ++what) {
     const auto n = f.counts(what);
     if (n == 0) continue;
     const auto* vms = !parts.empty() ? " " : n == 1 ? " VM " : " VMs ";
     parts.push_back(std::to_string(n) + vms +
-                    (n == 1 ? words_of(what).of_one : words_of(what).of_many));
+                    (n == 1 ? outcome_labels(what).of_one : outcome_labels(what).of_many));
   }
   std::string out;
   for (std::size_t n = 0; n < parts.size(); ++n)
@@ -198,9 +198,9 @@ std::string fate_text(const pb::Fate& fate, const pb::Forecast& f, const node_na
   if (fate.what() == pb::Fate::MOVES && fate.live()) return "moves live to " + to;
   if (fate.what() == pb::Fate::MOVES)
     return "moves to " + to + (fate.note().empty() ? "" : ", cold: " + printable(fate.note()));
-  if (fate.note().empty()) return words_of(fate.what()).of_one;
+  if (fate.note().empty()) return outcome_labels(fate.what()).of_one;
   const std::string before_note = fate.fixes().empty() ? ": " : "; fix: ";
-  return words_of(fate.what()).of_one + before_note + printable(fate.note());
+  return outcome_labels(fate.what()).of_one + before_note + printable(fate.note());
 }
 
 std::string majority_text(const pb::Forecast& f) {
@@ -224,7 +224,7 @@ std::string lost_disks_text(const pb::Forecast& f, const node_names& names) {
 
 std::string forecast_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& f = r.answer->forecast();
-  const auto counts = counts_text(f, 0);
+  const auto counts = forecast_counts_text(f, 0);
   text_fields head;
   head.add("majority", majority_text(f));
   head.add("vms", counts.empty() ? "no VM is affected" : counts);
@@ -242,7 +242,7 @@ std::string forecast_text(const command_result& r, const invocation& inv, std::s
 json forecast_json(const pb::Forecast& f) {
   json counts = json::object();
   for (int what = 0; what < pb::Fate::What_ARRAYSIZE; ++what)
-    counts[words_of(what).key] = what < f.counts_size() ? f.counts(what) : 0;
+    counts[outcome_labels(what).key] = what < f.counts_size() ? f.counts(what) : 0;
   json out{{"ok", is_all_right(f)},
            {"majority", has_majority(f)},
            {"voters", f.voters()},
@@ -250,7 +250,7 @@ json forecast_json(const pb::Forecast& f) {
            {"counts", std::move(counts)}};
   out.update(list_json("vms", f.vms(), [](const pb::Fate& fate) {
     return json{{"name", fate.name()},         {"tenant", fate.tenant()},
-                {"priority", fate.priority()}, {"fate", words_of(fate.what()).key},
+                {"priority", fate.priority()}, {"fate", outcome_labels(fate.what()).key},
                 {"from", fate.from()},         {"to", fate.to()},
                 {"live", fate.live()},         {"note", fate.note()}};
   }));
@@ -300,9 +300,10 @@ std::string reserve_text(const pb::ClusterStatus& status, const node_names& name
   const auto& worst = *std::ranges::max_element(nodes, {}, [](const pb::Forecast& f) {
     return std::pair{!has_majority(f), without_node(f)};
   });
-  auto out = "may not fail: without node " + names.of(worst.node()) + ", " +
-             (has_majority(worst) ? counts_text(worst, first_without_node) + some_named(worst)
-                                  : "no majority is left");
+  auto out =
+      "may not fail: without node " + names.of(worst.node()) + ", " +
+      (has_majority(worst) ? forecast_counts_text(worst, first_without_node) + some_named(worst)
+                           : "no majority is left");
   if (troubled > 1)
     out += "; nor may " + std::to_string(troubled - 1) + (troubled == 2 ? " other" : " others");
   return out + age;

@@ -207,7 +207,8 @@ disk_items items_of(const pb::DiskItems& disks) {
 
 }  // namespace
 
-result build::loose_disks(const invocation& list, std::string_view from, const request_context& c) {
+result build::detached_disks(const invocation& list, std::string_view from,
+                             const request_context& c) {
   pb::Query query;
   query.mutable_disk_list()->set_after(std::string{from});
   return ask(query, list, c);

@@ -32,7 +32,7 @@ namespace {
 using kind = task::step::kind;
 
 constexpr std::uint32_t patience_ms = 3'600'000;  // VMs have their time to shut down
-constexpr std::uint32_t look_every_ms = 1'000;
+constexpr std::uint32_t drain_poll_ms = 1'000;
 constexpr int looks_in_vain = 10;  // before it is asked why nothing leaves
 constexpr std::uint64_t usual_settle_ms = 10'000;
 constexpr std::uint64_t failing_ms = 30'000;  // in which a restart may help
@@ -259,7 +259,7 @@ class drain final : public procedure {
     const bool done = vms_->take(r);
     if (!vms_->page().ok()) {
       if (at_ == stage::before) return finish_with(vms_->page());
-      return {.what = kind::wait, .wait_ms = look_every_ms};  // a leader may be on its way
+      return {.what = kind::wait, .wait_ms = drain_poll_ms};  // a leader may be on its way
     }
     for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
     if (!done) return vms_->ask(now, until_.left_ms(now));
@@ -274,7 +274,7 @@ class drain final : public procedure {
       if (!leaves) return finish_with(loose_.page());
       loose_ = loose_disks{};
       at_ = stage::leaving;
-      return {.what = kind::wait, .wait_ms = look_every_ms};
+      return {.what = kind::wait, .wait_ms = drain_poll_ms};
     }
     if (others_.empty())
       loose_.add_bound(node_, stay_, stay_);
@@ -300,14 +300,14 @@ class drain final : public procedure {
   /// Nothing has changed for a while.
   task::step ask_why() {
     in_vain_ = 0;
-    if (task_id() == 0) return {.what = kind::wait, .wait_ms = look_every_ms};
+    if (task_id() == 0) return {.what = kind::wait, .wait_ms = drain_poll_ms};
     at_ = stage::why;
     return ask_for_task(task_id());
   }
 
   task::step on_task(const command_result& r) {
     at_ = stage::leaving;
-    task::step out{.what = kind::wait, .wait_ms = look_every_ms};
+    task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     task_has_ended_ = r.failure.code == errc::not_found;
     if (!r.ok() || r.answer->tasks().items().empty()) return out;
     const auto& seen = r.answer->tasks().items(0);
@@ -460,7 +460,7 @@ class drain final : public procedure {
     const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
     if (!has_all_of_some && starting_.empty() && (copies_.empty() || !waits_for_copies_))
       return end_well();
-    task::step out{.what = kind::wait, .wait_ms = look_every_ms};
+    task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
     const auto text = what_is_left();
     if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
       return finish_with(

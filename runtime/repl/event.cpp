@@ -56,7 +56,7 @@ constexpr auto with_filters(const std::array<flag_spec, N>& more) {
   return all;
 }
 
-constexpr auto list_flags = with_filters(std::array{
+constexpr auto event_list_flags = with_filters(std::array{
     flag_spec{.name = "-n", .value = "N", .help = "the newest N [50]; with --from: the first N"},
     flag_spec{.name = "--wait", .value = "TIME", .help = "if there is nothing new, wait so long"},
     wide, stale});
@@ -89,7 +89,7 @@ checked add_start(const invocation& i, pb::EventList& to) {
   return {};
 }
 
-tl::expected<pb::EventList, error> wanted_by(const invocation& i, std::int64_t now_ms) {
+tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_t now_ms) {
   pb::EventList out;
   if (i.has("--vm") && i.has("--name")) return refuse("give --vm or --name, not both");
   if (i.has("--vm")) out.set_noun("vm");
@@ -113,8 +113,8 @@ tl::expected<pb::EventList, error> wanted_by(const invocation& i, std::int64_t n
   return out;
 }
 
-result list(const invocation& i, const request_context& c) {
-  auto wanted = wanted_by(i, c.now_ms);
+result list_events(const invocation& i, const request_context& c) {
+  auto wanted = event_filter(i, c.now_ms);
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Query query;
   *query.mutable_event_list() = std::move(*wanted);
@@ -139,7 +139,7 @@ class follower final : public procedure {
       : inv_(plan.inv), timeout_ms_(plan.timeout_ms), is_endless_(follows_events(plan.inv)) {}
 
   task::step start(task_clock now) override {
-    auto wanted = wanted_by(inv_, now.wall_ms);
+    auto wanted = event_filter(inv_, now.wall_ms);
     if (!wanted) return finish_with(wanted.error());
     wanted_ = std::move(*wanted);
     limit_ = is_endless_ ? 0 : wanted_.limit();
@@ -248,7 +248,7 @@ std::string line_of(const pb::Event& e, bool is_wide) {
   return out;
 }
 
-std::string text_of(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+std::string events_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
   const auto& events = r.answer->events();
   const bool is_wide = inv.has("--wide");
   std::string out = events.kept_from() == 0 ? "" : "(" + gone_text(events.kept_from()) + ")\n";
@@ -275,7 +275,7 @@ std::string text_of(const command_result& r, const invocation& inv, std::size_t 
   return out + table.str() + more_text(events.truncated(), std::to_string(events.next()));
 }
 
-json json_of(const pb::Event& e) {
+json event_json(const pb::Event& e) {
   const bool is_known = e.error() < static_cast<std::uint32_t>(errc_count);
   const auto code = is_known ? static_cast<errc>(e.error()) : errc::internal;
   const auto exit_code = job_exit_code(e.why());
@@ -296,7 +296,7 @@ json json_of(const pb::Event& e) {
 
 json list_of_events(const command_result& r, const invocation* /*inv*/) {
   const auto& events = r.answer->events();
-  auto out = page_json("events", events.items(), json_of, events.truncated(), events.next());
+  auto out = page_json("events", events.items(), event_json, events.truncated(), events.next());
   out["kept_from"] = events.kept_from();
   return out;
 }
@@ -312,7 +312,7 @@ std::string event_lines(const command_result& r) {
   std::string out;
   const auto add = [&](const pb::Event& e) {
     if (!out.empty()) out += '\n';
-    out += json_of(e).dump(-1, ' ', false, json::error_handler_t::replace);
+    out += event_json(e).dump(-1, ' ', false, json::error_handler_t::replace);
   };
   if (events.kept_from() != 0) {
     pb::Event gap;
@@ -327,12 +327,13 @@ std::string event_lines(const command_result& r) {
 
 const noun& event_noun() {
   static const noun all{
-      .commands = {{"event", "list", no_args, list_flags, "show who did what, and what happened",
-                    "event list --vm web -n 20", action::request, list, make_follower},
+      .commands = {{"event", "list", no_args, event_list_flags,
+                    "show who did what, and what happened", "event list --vm web -n 20",
+                    action::request, list_events, make_follower},
                    {"event", "follow", no_args, follow_flags,
                     "print events as they come, until Ctrl-C", "event follow --kind node",
-                    action::follow, list, make_follower}},
-      .views = {{pb::Answer::kEventsFieldNumber, text_of, list_of_events}}};
+                    action::follow, list_events, make_follower}},
+      .views = {{pb::Answer::kEventsFieldNumber, events_text, list_of_events}}};
   return all;
 }
 

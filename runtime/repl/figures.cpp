@@ -138,8 +138,8 @@ errc why_missing(const pb::TopItems::Missing& node) {
 }
 
 /// Above the table, which may be longer than the screen.
-std::string missing_text(const pb::TopItems& items, const node_names& names,
-                         std::string_view lacking) {
+std::string missing_nodes_text(const pb::TopItems& items, const node_names& names,
+                               std::string_view lacking) {
   std::string out;
   for (const auto& node : items.missing()) {
     const bool is_older = why_missing(node) == errc::unsupported;
@@ -153,7 +153,7 @@ std::string missing_text(const pb::TopItems& items, const node_names& names,
 std::string vm_top_text(const command_result& r, const invocation& /*inv*/, std::size_t columns) {
   const auto& items = r.answer->top();
   const auto names = names_in_top(items);
-  const auto missing = missing_text(items, names, "its VMs are not shown");
+  const auto missing = missing_nodes_text(items, names, "its VMs are not shown");
   if (items.vms().empty()) return missing.empty() ? "no running VMs\n" : missing;
   std::vector<std::vector<std::string>> rows;
   rows.reserve(static_cast<std::size_t>(items.vms_size()));
@@ -171,7 +171,7 @@ std::string node_top_text(const command_result& r, const invocation& /*inv*/, st
   rows.reserve(static_cast<std::size_t>(items.nodes_size()));
   for (const auto& node : items.nodes())
     rows.push_back(top_row({names.of(node.node()), std::to_string(node.vms())}, node, node.cpus()));
-  return missing_text(items, names, "it is not shown") +
+  return missing_nodes_text(items, names, "it is not shown") +
          (rows.empty() ? "" : top_table("NODE", ">VMS", rows, columns));
 }
 

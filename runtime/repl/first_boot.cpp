@@ -101,7 +101,7 @@ bool is_whole_key(std::string_view type, std::string_view text) {
 }
 
 /// Words between blanks; in quotes (options have them) there may be some.
-std::vector<std::string_view> words_of(std::string_view line) {
+std::vector<std::string_view> split_fields(std::string_view line) {
   std::vector<std::string_view> out;
   bool quoted = false;
   std::size_t begin = 0;
@@ -115,7 +115,7 @@ std::vector<std::string_view> words_of(std::string_view line) {
 }
 
 bool has_whole_key(std::string_view line) {
-  const auto words = words_of(line);
+  const auto words = split_fields(line);
   for (std::size_t i = 0; i + 1 < words.size(); ++i)
     if (std::ranges::find(key_types, words[i]) != key_types.end())
       return is_whole_key(words[i], words[i + 1]);

@@ -95,7 +95,7 @@ constexpr const char* look_script = R"sh([ -e "$1" ] || { echo "there is no file
 [ -f "$1" ] || { echo "$1 is not a regular file" >&2; exit 2; }
 stat -L -c '%s %a' "$1")sh";
 
-std::string name_in(const std::string& path) { return path.substr(path.rfind('/') + 1); }
+std::string base_name(const std::string& path) { return path.substr(path.rfind('/') + 1); }
 
 /// What both directions share: scripts, pieces and their repetition.
 class guest_copy : public procedure {
@@ -206,7 +206,7 @@ class copy_into_guest final : public guest_copy {
                                     local_ + " is not a regular file with a name in UTF-8",
                                     "pack a folder with tar, and unpack it in the guest"));
     size_ = static_cast<std::uint64_t>(was_.st_size);
-    return run(begin_script, {inside_.path, name_in(local_), temporary_});
+    return run(begin_script, {inside_.path, base_name(local_), temporary_});
   }
 
  private:
@@ -225,7 +225,7 @@ class copy_into_guest final : public guest_copy {
     if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
       return fail(make_error(errc::invalid_argument, "the guest has named no file to write to"));
     target_ = printed;
-    unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + name_in(target_) + temporary_;
+    unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temporary_;
     return next_piece();
   }
 
@@ -278,7 +278,7 @@ class copy_out_of_guest final : public guest_copy {
     namespace fs = std::filesystem;
     std::error_code unknown;
     if (stream_ == nullptr && fs::is_directory(local_, unknown))
-      local_ = (fs::path{local_} / name_in(inside_.path)).string();
+      local_ = (fs::path{local_} / base_name(inside_.path)).string();
     return run(look_script, {inside_.path});
   }
 
@@ -329,7 +329,7 @@ class copy_out_of_guest final : public guest_copy {
     const auto at = std::exchange(done_, done_ + data.size());
     if (stream_ == nullptr) return file_->write(at, data);
     // Without its size: a file may be shorter than it says, as those of /sys are.
-    if (at == 0) stream_->open(name_in(inside_.path), std::nullopt);
+    if (at == 0) stream_->open(base_name(inside_.path), std::nullopt);
     stream_->write(data);
     return {};
   }

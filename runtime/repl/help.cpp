@@ -12,7 +12,7 @@ constexpr std::size_t columns = 80;
 constexpr std::size_t choice_width = 12;
 
 /// Two columns; what does not fit into the second goes on below it.
-std::string row(const std::string& left, std::string_view right, std::size_t width) {
+std::string help_row(const std::string& left, std::string_view right, std::size_t width) {
   std::string out = "  " + left + std::string(left.size() < width ? width - left.size() : 1, ' ');
   std::size_t at = out.size();
   while (!right.empty()) {
@@ -42,7 +42,7 @@ std::string flag_rows(std::span<const flag_spec> flags) {
   for (const auto& f : flags) {
     std::string help(f.help);
     if (f.repeated) help += " (may be repeated)";
-    out += row(flag_usage(f), help, width);
+    out += help_row(flag_usage(f), help, width);
   }
   return out;
 }
@@ -77,7 +77,7 @@ std::string command_help(const command_spec& c) {
   std::string choices;
   for (const auto& f : c.flags)
     if (f.kind == completes::choice)
-      choices += row(std::string(f.name), listed(split_choices(f.choices)), choice_width);
+      choices += help_row(std::string(f.name), listed(split_choices(f.choices)), choice_width);
   if (!choices.empty()) out += "\nChoices\n" + choices;
   return out + "\nExample\n  " + std::string(c.example) + "\n";
 }
@@ -124,10 +124,10 @@ constexpr std::array meanings{
 std::string group_help(std::string_view group) {
   std::string out;
   for (const auto& c : command_table())
-    if (c.group == group) out += row(c.name(), c.summary, 18);
+    if (c.group == group) out += help_row(c.name(), c.summary, 18);
   std::string words;
   for (const auto& m : meanings)
-    if (m.group == group) words += row(std::string(m.word), m.text, 18);
+    if (m.group == group) words += help_row(std::string(m.word), m.text, 18);
   return words.empty() ? out : out + "\nWords in the tables\n" + words;
 }
 
@@ -152,7 +152,7 @@ std::string overview() {
   rows.emplace_back("tools", tools);
   std::string out =
       "A command is a noun, a verb, a name and flags. More: help vm, help vm create\n";
-  for (const auto& [noun, verbs] : rows) out += row(noun, verbs, 10);
+  for (const auto& [noun, verbs] : rows) out += help_row(noun, verbs, 10);
   return out + "To begin: vm create web, wait vm web, vm logs web. All take -o json, --timeout S\n";
 }
 

@@ -9,7 +9,7 @@
 namespace blixard::repl {
 namespace {
 
-using names = std::span<const std::string_view>;
+using metric_list = std::span<const std::string_view>;
 using name = std::string_view;
 
 constexpr std::array received = {name{"blixard_router_received_total"}};
@@ -61,11 +61,11 @@ constexpr std::array peer_lookups = {name{"blixard_cache_hits_total{cache=\"peer
                                      name{"blixard_cache_misses_total{cache=\"peer\"}"}};
 constexpr std::array lookups = {name{"blixard_cache_hits_total"},
                                 name{"blixard_cache_misses_total"}};
-constexpr std::array joined = {name{"blixard_cache_waits_total"}};
+constexpr std::array cache_waits = {name{"blixard_cache_waits_total"}};
 constexpr std::array evicted = {name{"blixard_cache_evictions_total"}};
-constexpr std::array stale = {name{"blixard_cache_invalidations_total"}};
+constexpr std::array cache_invalidations = {name{"blixard_cache_invalidations_total"}};
 
-constexpr std::array rows = {
+constexpr std::array measured_paths = {
     hotpath_row{"metrics", "handles resolved (events add none)", handles, {}},
     hotpath_row{"metrics", "threads that count without a lock", counting, {}},
     hotpath_row{"state", "writes of the status page", page_writes, {}},
@@ -99,12 +99,12 @@ constexpr std::array rows = {
                 placement_hits},
     hotpath_row{"caches", "summary: hit rate", summary_hits, summary_lookups},
     hotpath_row{"caches", "peer: hit rate", peer_hits, peer_lookups},
-    hotpath_row{"caches", "waited for a computation under way", joined, {}},
+    hotpath_row{"caches", "waited for a computation under way", cache_waits, {}},
     hotpath_row{"caches", "evictions", evicted, {}},
-    hotpath_row{"caches", "invalidations", stale, {}},
+    hotpath_row{"caches", "invalidations", cache_invalidations, {}},
 };
 
-double sum_of(const samples& values, names which) {
+double sum_of(const samples& values, metric_list which) {
   double total = 0;
   for (const auto n : which) {
     for (auto it = values.lower_bound(n); it != values.end(); ++it) {
@@ -127,11 +127,11 @@ std::string number(double value) {
 
 }  // namespace
 
-std::span<const hotpath_row> hotpath_rows() { return rows; }
+std::span<const hotpath_row> hotpath_rows() { return measured_paths; }
 
 std::vector<hotpath_figure> hotpath_figures(const samples& values) {
   std::vector<hotpath_figure> out;
-  for (const auto& row : rows) {
+  for (const auto& row : measured_paths) {
     const auto above = sum_of(values, row.above);
     if (row.below.empty()) {
       out.push_back({&row, above});

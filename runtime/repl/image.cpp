@@ -44,9 +44,9 @@ constexpr std::array add_flags{
               .help = "only who has a role in this tenant sees it [everybody]",
               .kind = completes::name},
     time_limit};
-constexpr std::array list_flags{limit, after, stale};
+constexpr std::array image_list_flags{limit, after, stale};
 
-checked check_name(const invocation& i) {
+checked check_image_name(const invocation& i) {
   const bool is_snapshots = i.spec->verb != "add" && snapshot_name::parse(i.arg(0));
   if (is_dns_label(i.arg(0)) || is_snapshots) return {};
   return refuse(build::quoted(i.arg(0)) + " is not the name of an image", label_hint(i.arg(0)));
@@ -54,7 +54,7 @@ checked check_name(const invocation& i) {
 
 /// The sum that the file must have, by whichever flag; empty: none was given. `from`: the file, as
 /// the ones who offer it call it, too.
-tl::expected<std::string, error> sum_of(const invocation& i, std::string_view from) {
+tl::expected<std::string, error> checksum_of(const invocation& i, std::string_view from) {
   std::string out;
   for (const std::string_view flag : {"--sha256", "--sha512", "--sums"}) {
     const auto given = i.value(flag);
@@ -75,7 +75,7 @@ tl::expected<std::string, error> sum_of(const invocation& i, std::string_view fr
 }
 
 /// The procedure does it; this checks what was typed.
-result add(const invocation& i, const request_context& c) {
+result add_image(const invocation& i, const request_context& c) {
   const auto wanted = image_to_add(i);
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Query query;
@@ -83,21 +83,21 @@ result add(const invocation& i, const request_context& c) {
   return make_request(frame_kind::local, query, c);
 }
 
-result remove(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result delete_image(const invocation& i, const request_context& c) {
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_image_delete(i.args[0]);
   return propose(frame_kind::command, command, c);
 }
 
-result show(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result show_image(const invocation& i, const request_context& c) {
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_image_show(i.args[0]);
   return ask(query, i, c);
 }
 
-result list(const invocation& i, const request_context& c) {
+result list_images(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
@@ -127,7 +127,7 @@ std::string source_text(const pb::Image& image, const node_names& names) {
                       : " as after a power failure: no guest agent paused its file systems\n");
 }
 
-std::string text_of(const pb::ImageItems& images, const node_names& names) {
+std::string images_text(const pb::ImageItems& images, const node_names& names) {
   if (images.items().empty()) return "no images\n";
   const bool has_tenants =
       std::ranges::any_of(images.items(), [](const auto& one) { return !one.tenant().empty(); });
@@ -187,7 +187,7 @@ json image_json(const pb::Image& image) {
 }
 
 tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
   pb::ImageImport out;
   out.set_name(i.args[0]);
   const auto whose = i.value("--tenant").value_or(std::string{star});
@@ -202,7 +202,7 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
   if (on_node && !on_node->starts_with('/'))
     return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
                   "the file is on the node: write its whole path, from /");
-  const auto sum = sum_of(i, on_node ? std::string_view{*on_node} : from);
+  const auto sum = checksum_of(i, on_node ? std::string_view{*on_node} : from);
   if (!sum) return tl::unexpected(sum.error());
   out.set_hash(*sum);
   if (is_url && out.hash().empty())
@@ -216,21 +216,20 @@ tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
 
 const noun& image_noun() {
   static const noun all{
-      .commands = {{"image", "add", add_args, add_flags,
-                    "make an image from a qcow2, raw or ISO file",
-                    "image add debian12 ./debian.qcow2", action::request, add, make_image_add},
-                   {"image", "show", image_arg, stale_flag,
-                    "show an image, where it is and who uses it", "image show debian12",
-                    action::request, show},
-                   {"image", "list", no_args, list_flags, "list all images", "image list",
-                    action::request, list},
-                   {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
-                    "image delete debian12", action::request, remove}},
+      .commands =
+          {{"image", "add", add_args, add_flags, "make an image from a qcow2, raw or ISO file",
+            "image add debian12 ./debian.qcow2", action::request, add_image, make_image_add},
+           {"image", "show", image_arg, stale_flag, "show an image, where it is and who uses it",
+            "image show debian12", action::request, show_image},
+           {"image", "list", no_args, image_list_flags, "list all images", "image list",
+            action::request, list_images},
+           {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
+            "image delete debian12", action::request, delete_image}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();
-                   return text_of(inv.spec->verb == "list" ? without_snapshots(images) : images,
-                                  inv.names());
+                   return images_text(inv.spec->verb == "list" ? without_snapshots(images) : images,
+                                      inv.names());
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& images = r.answer->images();

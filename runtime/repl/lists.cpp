@@ -100,7 +100,7 @@ std::int64_t rank_of(const pb::Vm& vm, std::string_view by) {
   return 0;
 }
 
-std::string text_of(const standing& s) {
+std::string list_status_text(const standing& s) {
   return std::to_string(s.rank) + "/" + std::string(s.tenant) + "/" + std::string(s.name);
 }
 
@@ -157,7 +157,8 @@ class sorted_list final : public procedure {
     auto& items = *answer->mutable_vms();
     for (auto& vm : found_.take()) *items.add_vms() = std::move(vm);
     items.set_truncated(found_.more() || all_.truncated());
-    if (found_.more()) items.set_next(text_of(standing_of(items.vms(items.vms_size() - 1), by_)));
+    if (found_.more())
+      items.set_next(list_status_text(standing_of(items.vms(items.vms_size() - 1), by_)));
     out.answer = std::move(answer);
     return finish_with(std::move(out));
   }
@@ -191,7 +192,7 @@ struct disk_less {
   bool operator()(const disk_row& a, const disk_row& b) const { return place_of(a) < place_of(b); }
 };
 
-std::string text_of(const disk_row& d) {
+std::string list_status_text(const disk_row& d) {
   return std::string(d.kept ? "kept/" : "used/") + d.tenant + "/" + d.vm + "/" + d.id;
 }
 
@@ -295,7 +296,7 @@ class disk_list final : public procedure {
     auto items = std::make_shared<disk_items>();
     items->rows = found_.take();
     items->truncated = found_.more() || vms_.truncated() || nodes_.truncated() || some_unlisted_;
-    if (found_.more()) items->next = text_of(items->rows.back());
+    if (found_.more()) items->next = list_status_text(items->rows.back());
     auto out = vms_.page();
     out.disks = std::move(items);
     return out;

@@ -37,7 +37,7 @@ std::string path_of_first_releases(const std::string& file, const std::string& d
 
 // ---------------------------------------------------------------- to text
 
-json json_of(const manifest::file& f) {
+json manifest_json(const manifest::file& f) {
   return {{"disk", fs::path(f.path).filename().string()},
           {"disk_bytes", f.disk_bytes},
           {"id", hex_digits(f.id)},
@@ -45,7 +45,7 @@ json json_of(const manifest::file& f) {
           {"sha256", hex_of(f.sha256)}};
 }
 
-json json_of(const pb::Nic& nic) {
+json manifest_json(const pb::Nic& nic) {
   return {{"network", nic.network()}, {"address", nic.address()}, {"mac", hex_of(nic.mac(), ":")}};
 }
 
@@ -113,7 +113,7 @@ pb::Restored machine_in(const unordered& j) {
 // ---------------------------------------------------------------- the files
 
 /// A backup of the first releases may have lost a disk to another VM's.
-build::checked check_name(const manifest::file& f) {
+build::checked check_file_name(const manifest::file& f) {
   if (f.id != 0 || f.disk.empty() || ::access(manifest_of(f.path).c_str(), F_OK) != 0) return {};
   return refuse(
       f.path + " held disk '" + f.disk + "', but the backup of another VM has overwritten it",
@@ -136,7 +136,7 @@ build::checked check_file(const manifest::file& f) {
                   "backup",
                   errc::conflict);
   const auto size = static_cast<std::uint64_t>(info.st_size);
-  if (f.bytes == 0 || f.bytes == size) return check_name(f);
+  if (f.bytes == 0 || f.bytes == size) return check_file_name(f);
   return refuse(f.path + " has " + std::to_string(size) + " bytes, and had " +
                     std::to_string(f.bytes) + " when it was made",
                 "it is incomplete: copy it again", errc::conflict);
@@ -163,13 +163,13 @@ std::string text_of(const manifest& m) {
            {"frozen", m.frozen},
            {"uuid", uuid_text(m.had.uuid())},
            {"nics", json::array()}};
-  for (const auto& nic : m.had.nics()) out["nics"].push_back(json_of(nic));
-  out.update(json_of(m.files.front()));
+  for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
+  out.update(manifest_json(m.files.front()));
   out["attached"] = json::array();
   for (const auto& f : m.files) {
     if (f.disk.empty()) continue;
     json one{{"name", f.disk}};
-    one.update(json_of(f));
+    one.update(manifest_json(f));
     out["attached"].push_back(std::move(one));
   }
   out["spec"] = json::parse(spec);

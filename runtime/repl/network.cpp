@@ -48,10 +48,10 @@ constexpr std::array new_network_flags{
     flag_spec{.name = "--vlan",
               .value = "N",
               .help = "put its VMs on this VLAN of the bridge, 1 to 4094"}};
-constexpr std::array set_flags{subnet, dns, nat, reserved, open_to};
-constexpr std::array list_flags{limit, after, stale};
+constexpr std::array network_set_flags{subnet, dns, nat, reserved, open_to};
+constexpr std::array network_list_flags{limit, after, stale};
 
-checked check_name(const invocation& i) {
+checked check_network_name(const invocation& i) {
   for (const auto& one : i.values("--tenant"))
     if (auto ok = check_name_or_star("--tenant: ", one); !ok) return ok;
   if (is_dns_label(i.arg(0))) return {};
@@ -75,8 +75,8 @@ void fill(const invocation& i, pb::Network& n) {
   if (const auto on = i.value("--nat")) n.set_nat(*on == "on");
 }
 
-result create(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result create_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   if (i.has("--subnet") == i.has("--bridge"))
     return refuse("a network needs --subnet, or --bridge instead", "such as --subnet 10.88.0.0/24");
   if (i.has("--vlan") && !i.has("--bridge"))
@@ -89,9 +89,9 @@ result create(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-result set(const invocation& i, const request_context& c) {
+result set_network(const invocation& i, const request_context& c) {
   using n = pb::Network;
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   auto& change = *command.mutable_network_set();
   fill(i, *change.mutable_network());
@@ -108,21 +108,21 @@ std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
   return plan.inv.has("--tenant") ? make_from_level(plan, rights_level) : nullptr;
 }
 
-result remove(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result delete_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_network_delete(i.args[0]);
   return propose(frame_kind::command, command, c);
 }
 
-result show(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result show_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_network_show(i.args[0]);
   return ask(query, i, c);
 }
 
-result list(const invocation& i, const request_context& c) {
+result list_networks(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
@@ -146,7 +146,7 @@ std::string lan_of(const pb::Network& n) {
   return "bridge " + n.bridge() + (n.vlan() == 0 ? "" : ", VLAN " + std::to_string(n.vlan()));
 }
 
-std::string text_of(const pb::NetworkItems& networks) {
+std::string networks_text(const pb::NetworkItems& networks) {
   const bool has_tenants =
       std::ranges::any_of(networks.items(), [](const auto& n) { return !n.tenants().empty(); });
   std::vector<std::string> titles{"NETWORK", "SUBNET", ">IN USE", ">FREE", "OUTSIDE", "DNS"};
@@ -171,7 +171,7 @@ std::string text_of(const pb::NetworkItems& networks) {
   return table.str() + note + more_text(networks.truncated(), networks.next());
 }
 
-json json_of(const pb::Network& n) {
+json network_json(const pb::Network& n) {
   const auto& dns_servers = n.dns();
   const auto& kept = n.reserved();
   return {{"name", n.name()},
@@ -193,26 +193,27 @@ const noun& network_noun() {
   static const noun all{
       .commands = {{"network", "create", new_network_arg, new_network_flags,
                     "make a network for VMs", "network create shop --subnet 10.88.0.0/24",
-                    action::request, create, make_network_change},
-                   {"network", "set", network_arg, set_flags, "change settings of a network",
-                    "network set default --dns 9.9.9.9", action::request, set, make_network_change},
+                    action::request, create_network, make_network_change},
+                   {"network", "set", network_arg, network_set_flags,
+                    "change settings of a network", "network set default --dns 9.9.9.9",
+                    action::request, set_network, make_network_change},
                    {"network", "show", network_arg, stale_flag,
                     "show a network, and how many addresses are free", "network show default",
-                    action::request, show},
-                   {"network", "list", no_args, list_flags, "list all networks of VMs",
-                    "network list", action::request, list},
+                    action::request, show_network},
+                   {"network", "list", no_args, network_list_flags, "list all networks of VMs",
+                    "network list", action::request, list_networks},
                    {"network", "delete", network_arg, no_flags, "delete a network without VMs",
-                    "network delete shop", action::request, remove}},
+                    "network delete shop", action::request, delete_network}},
       .views = {{pb::Answer::kNetworksFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
-                   return text_of(r.answer->networks());
+                   return networks_text(r.answer->networks());
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& networks = r.answer->networks();
                    if ((inv == nullptr || inv->spec->verb != "list") && networks.items_size() == 1)
-                     return json_of(networks.items(0));
-                   return page_json("networks", networks.items(), json_of, networks.truncated(),
-                                    networks.next());
+                     return network_json(networks.items(0));
+                   return page_json("networks", networks.items(), network_json,
+                                    networks.truncated(), networks.next());
                  }}}};
   return all;
 }

@@ -14,7 +14,7 @@
 namespace blixard::repl {
 namespace {
 
-tl::unexpected<error> failed(const char* what, const std::string& path) {
+tl::unexpected<error> file_error(const char* what, const std::string& path) {
   const int why = errno;
   auto out = system_error(std::string("cannot ") + what + " " + path, why);
   // What else is in the way is for who gave the path to see to.
@@ -31,13 +31,13 @@ new_file::~new_file() {
 new_file::done new_file::begin() {
   do {
     fd_ = unique_fd{::open(temporary_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode_)};
-    if (!fd_) return failed("write", temporary_);
+    if (!fd_) return file_error("write", temporary_);
     if (::flock(fd_.get(), LOCK_EX | LOCK_NB) == 0) continue;
     fd_.reset();
     return tl::unexpected(make_error(errc::conflict, "another backup is being written to " + path_,
                                      "wait for it, or take another file"));
   } while (!is_there());
-  return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{failed("write", temporary_)};
+  return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 
 /// Whoever held the lock may have placed or removed that file since it was opened here.
@@ -51,7 +51,7 @@ bool new_file::is_there() const {
 new_file::done new_file::write(std::uint64_t offset, std::string_view bytes) {
   while (!bytes.empty()) {
     const auto n = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (n < 0 && errno != EINTR) return failed("write", temporary_);
+    if (n < 0 && errno != EINTR) return file_error("write", temporary_);
     if (n <= 0) continue;
     bytes.remove_prefix(static_cast<std::size_t>(n));
     offset += static_cast<std::uint64_t>(n);
@@ -60,7 +60,7 @@ new_file::done new_file::write(std::uint64_t offset, std::string_view bytes) {
 }
 
 new_file::done new_file::end() {
-  return ::fsync(fd_.get()) == 0 ? done{} : done{failed("write", temporary_)};
+  return ::fsync(fd_.get()) == 0 ? done{} : done{file_error("write", temporary_)};
 }
 
 tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<char> into) const {
@@ -68,7 +68,7 @@ tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<
   while (got < into.size()) {
     const auto n =
         ::pread(fd_.get(), into.data() + got, into.size() - got, static_cast<off_t>(offset + got));
-    if (n < 0 && errno != EINTR) return failed("read", temporary_);
+    if (n < 0 && errno != EINTR) return file_error("read", temporary_);
     if (n == 0) break;
     if (n > 0) got += static_cast<std::size_t>(n);
   }
@@ -76,7 +76,7 @@ tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<
 }
 
 new_file::done new_file::appear() {
-  if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return failed("make", path_);
+  if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("make", path_);
   fd_.reset();
   return {};
 }

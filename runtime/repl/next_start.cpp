@@ -32,7 +32,7 @@ std::string forwards_of(const pb::VmSpec& spec) {
   return out;
 }
 
-std::string command_of(const pb::ProcessImage& process) {
+std::string command_line_text(const pb::ProcessImage& process) {
   std::string out;
   for (const auto& v : process.env()) out += quote_word(v.key() + "=" + v.value()) + " ";
   for (const auto& word : process.argv()) out += quote_word(word) + " ";
@@ -74,7 +74,8 @@ void add_next(const pb::Vm& vm, changes& to) {
     to.add(boots.initrd() != has.qemu().initrd(), "initrd ", boots.initrd(), has.qemu().initrd());
     to.add(boots.append() != has.qemu().append(), "append ", boots.append(), has.qemu().append());
   }
-  to.add(next.has_process(), "command ", command_of(next.process()), command_of(has.process()));
+  to.add(next.has_process(), "command ", command_line_text(next.process()),
+         command_line_text(has.process()));
 }
 
 }  // namespace

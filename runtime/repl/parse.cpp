@@ -25,7 +25,7 @@ constexpr std::array common{
 
 constexpr std::size_t word_max = 60;  // of a word that somebody may have mistyped
 
-tl::unexpected<error> refuse(std::string message, std::string hint) {
+tl::unexpected<error> parse_error(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
@@ -65,7 +65,7 @@ bool is_ambiguous(std::span<const std::string> words) {
 
 tl::unexpected<error> unknown_command(std::span<const std::string> words) {
   if (is_ambiguous(words))
-    return refuse(
+    return parse_error(
         "unknown command " + words[0] + (words[0] == "vm" ? " destroy" : ""),
         "`vm stop NAME --force` cuts the power, `vm delete NAME` deletes a VM with its disk");
   const auto first = words_after({});
@@ -73,22 +73,22 @@ tl::unexpected<error> unknown_command(std::span<const std::string> words) {
     // Somebody who types the verb alone ("create web") is told the whole command.
     for (const auto& c : command_table())
       if (c.verb == words[0] && !c.group.empty())
-        return refuse("unknown command " + words[0], "did you mean " + c.name() + "?");
+        return parse_error("unknown command " + words[0], "did you mean " + c.name() + "?");
     if (words[0] == "bye" || words[0] == "q")
-      return refuse("unknown command " + words[0], "did you mean quit?");
+      return parse_error("unknown command " + words[0], "did you mean quit?");
     if (words[0].size() > word_max)
-      return refuse("unknown command " + shortened(words[0]), "try help");
+      return parse_error("unknown command " + shortened(words[0]), "try help");
     auto hint = did_you_mean(lower_case(words[0]), first);
-    return refuse("unknown command " + words[0], hint.empty() ? "try help" : std::move(hint));
+    return parse_error("unknown command " + words[0], hint.empty() ? "try help" : std::move(hint));
   }
   const auto verbs = words_after(words[0]);
   if (words.size() == 1)
-    return refuse(words[0] + " needs a verb", words[0] + " " + join(verbs, " | "));
+    return parse_error(words[0] + " needs a verb", words[0] + " " + join(verbs, " | "));
   const auto near =
       words[1].size() > word_max ? std::string{} : nearest(lower_case(words[1]), verbs);
-  return refuse("unknown command " + words[0] + " " + shortened(words[1]),
-                near.empty() ? words[0] + " " + join(verbs, " | ")
-                             : "did you mean " + words[0] + " " + near + "?");
+  return parse_error("unknown command " + words[0] + " " + shortened(words[1]),
+                     near.empty() ? words[0] + " " + join(verbs, " | ")
+                                  : "did you mean " + words[0] + " " + near + "?");
 }
 
 /// What word processors and chats put in the place of quotes, dashes and blanks; empty: none of it.
@@ -130,7 +130,7 @@ tl::unexpected<error> unknown_flag(const command_spec& c, const std::string& fla
     for (const auto& f : flags) names.emplace_back(f.name);
   auto hint = flag.size() > word_max ? std::string{} : did_you_mean(flag, names);
   if (hint.empty()) hint = "see help " + c.name() + "; -- ends the flags";
-  return refuse("unknown flag " + shortened(flag) + " of " + c.name(), std::move(hint));
+  return parse_error("unknown flag " + shortened(flag) + " of " + c.name(), std::move(hint));
 }
 
 bool looks_like_flag(std::string_view word) {
@@ -181,10 +181,10 @@ class reader {
     if (flag == nullptr) return unknown_flag(spec(), name);
     auto& values = out_.flags[name];
     if (!values.empty() && !flag->repeated)
-      return refuse(name + " is given twice", "see help " + spec().name());
+      return parse_error(name + " is given twice", "see help " + spec().name());
     if (flag->value.empty()) {
       if (equals != std::string::npos)
-        return refuse(name + " takes no value", "see help " + spec().name());
+        return parse_error(name + " takes no value", "see help " + spec().name());
       values.emplace_back();
       return {};
     }
@@ -194,7 +194,7 @@ class reader {
     else if (++at_ < words_.size())
       value = words_[at_];
     else
-      return refuse(name + " needs a value", name + " " + std::string(flag->value));
+      return parse_error(name + " needs a value", name + " " + std::string(flag->value));
     if (auto ok = check_text(*flag, value); !ok) return ok;
     if (auto ok = check_choice(*flag, value); !ok) return ok;
     values.push_back(std::move(value));
@@ -212,24 +212,25 @@ class reader {
     auto names = expand_braces(word);
     if (!names) return tl::unexpected(names.error());
     if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
-      return refuse("the braces stand for more than " + std::to_string(braces_names_max) + " names",
-                    "give several commands");
+      return parse_error(
+          "the braces stand for more than " + std::to_string(braces_names_max) + " names",
+          "give several commands");
     std::ranges::move(*names, std::back_inserter(out_.args));
     return {};
   }
 
   [[nodiscard]] tl::unexpected<error> unexpected_word(const std::string& word) const {
-    return refuse("unexpected word \"" + shortened(word) + "\"",
-                  short_usage() + "; quote words that contain spaces");
+    return parse_error("unexpected word \"" + shortened(word) + "\"",
+                       short_usage() + "; quote words that contain spaces");
   }
 
   /// Arguments may be any bytes (keys and values are), what a flag says is text.
   static tl::expected<void, error> check_text(const flag_spec& flag, const std::string& value) {
     const std::string name(flag.name);
     if (flag.bytes) return {};
-    if (!is_utf8(value)) return refuse(name + " is not UTF-8", "write it in UTF-8");
+    if (!is_utf8(value)) return parse_error(name + " is not UTF-8", "write it in UTF-8");
     if (value.find('\0') != std::string::npos)  // a program would see what stands before it
-      return refuse(name + " contains a NUL character", "remove it: text cannot contain one");
+      return parse_error(name + " contains a NUL character", "remove it: text cannot contain one");
     return {};
   }
 
@@ -239,8 +240,8 @@ class reader {
     if (std::ranges::find(choices, value) != choices.end()) return {};
     auto hint = value.size() > word_max ? std::string{} : did_you_mean(value, choices);
     if (hint.empty()) hint = "one of " + join(choices, ", ");
-    return refuse(std::string(flag.name) + ": \"" + shortened(value) + "\" is not known",
-                  std::move(hint));
+    return parse_error(std::string(flag.name) + ": \"" + shortened(value) + "\" is not known",
+                       std::move(hint));
   }
 
   /// Names are DNS labels, which are the same in capitals. "bridge:LINK" is none.
@@ -272,8 +273,8 @@ class reader {
     const bool several = !args.empty() && args.back().several;
     if (spec().act == action::several && out_.has("--label")) return {};
     if (out_.args.size() < required)
-      return refuse(spec().name() + " needs " + std::string(args[out_.args.size()].name),
-                    short_usage());
+      return parse_error(spec().name() + " needs " + std::string(args[out_.args.size()].name),
+                         short_usage());
     const bool takes_rest = !args.empty() && args.back().rest;
     if (out_.args.size() > args.size() && !takes_rest && !several)
       return unexpected_word(out_.args[args.size()]);
@@ -327,7 +328,7 @@ std::vector<std::string> split_choices(std::string_view choices) {
 }
 
 tl::expected<invocation, error> parse_command(std::span<const std::string> words) {
-  if (words.empty()) return refuse("there is no command", "try help");
+  if (words.empty()) return parse_error("there is no command", "try help");
   const auto* spec = find_command(words);
   auto out = spec == nullptr ? unknown_command(words)
                              : reader(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();

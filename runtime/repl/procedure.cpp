@@ -166,7 +166,7 @@ task::step loose_disks::ask(const invocation& inv, task_clock now, std::uint32_t
   request_context c;
   c.now_ms = now.wall_ms;
   c.timeout_ms = timeout_ms;
-  auto r = build::loose_disks(inv, after_, c);
+  auto r = build::detached_disks(inv, after_, c);
   return send_one(std::move(r));
 }
 

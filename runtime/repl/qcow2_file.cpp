@@ -18,7 +18,7 @@ constexpr std::uint64_t only_here = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPI
 
 std::uint64_t parts(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
 
-void add(std::string& out, std::uint64_t value, unsigned bytes) {
+void append_big_endian(std::string& out, std::uint64_t value, unsigned bytes) {
   for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
     out.push_back(static_cast<char>(value >> (shift - 8)));
 }
@@ -49,26 +49,26 @@ struct header_facts {
 std::string header_of(const header_facts& at) {
   std::string header{magic};
   constexpr unsigned cluster_bits = 16;
-  add(header, 3, 4);  // version
-  add(header, 0, 8);  // no backing file
-  add(header, 0, 4);
-  add(header, cluster_bits, 4);
-  add(header, at.disk_bytes, 8);
-  add(header, 0, 4);  // not encrypted
-  add(header, first_entries(at.disk_bytes), 4);
-  add(header, at.first_at * cluster, 8);
-  add(header, at.counts_at * cluster, 8);
-  add(header, at.counts_clusters, 4);
-  add(header, 0, 4);  // no snapshots inside
-  add(header, 0, 8);
-  add(header, 0, 8);  // no features
-  add(header, 0, 8);
-  add(header, 0, 8);
-  add(header, 4, 4);  // counts of 2^4 bits
-  add(header, header_bytes, 4);
-  add(header, our_extension, 4);
-  add(header, sizeof at.id, 4);
-  add(header, at.id, sizeof at.id);
+  append_big_endian(header, 3, 4);  // version
+  append_big_endian(header, 0, 8);  // no backing file
+  append_big_endian(header, 0, 4);
+  append_big_endian(header, cluster_bits, 4);
+  append_big_endian(header, at.disk_bytes, 8);
+  append_big_endian(header, 0, 4);  // not encrypted
+  append_big_endian(header, first_entries(at.disk_bytes), 4);
+  append_big_endian(header, at.first_at * cluster, 8);
+  append_big_endian(header, at.counts_at * cluster, 8);
+  append_big_endian(header, at.counts_clusters, 4);
+  append_big_endian(header, 0, 4);  // no snapshots inside
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 0, 8);  // no features
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 4, 4);  // counts of 2^4 bits
+  append_big_endian(header, header_bytes, 4);
+  append_big_endian(header, our_extension, 4);
+  append_big_endian(header, sizeof at.id, 4);
+  append_big_endian(header, at.id, sizeof at.id);
   header.resize(cluster);  // zeroes end the extensions
   return header;
 }
@@ -90,7 +90,8 @@ struct refcounts {
 
 std::string refcount_block(std::uint64_t block, std::uint64_t all) {
   std::string bytes;
-  for (std::uint64_t i = 0; i < counts; ++i) add(bytes, block * counts + i < all ? 1 : 0, 2);
+  for (std::uint64_t i = 0; i < counts; ++i)
+    append_big_endian(bytes, block * counts + i < all ? 1 : 0, 2);
   return bytes;
 }
 
@@ -98,7 +99,8 @@ std::string refcount_block(std::uint64_t block, std::uint64_t all) {
 template <class Entry>
 std::string part_of_table(std::uint64_t n, const Entry& entry_of) {
   std::string bytes;
-  for (std::uint64_t i = 0; i < entries; ++i) add(bytes, entry_of(n * entries + i), 8);
+  for (std::uint64_t i = 0; i < entries; ++i)
+    append_big_endian(bytes, entry_of(n * entries + i), 8);
   return bytes;
 }
 
@@ -125,7 +127,7 @@ qcow2_file::done qcow2_file::put(std::uint64_t offset, std::string_view data) {
 qcow2_file::done qcow2_file::write_table(const std::vector<std::uint64_t>& values,
                                          std::uint64_t& at) {
   std::string bytes;
-  for (const auto value : values) add(bytes, value, 8);
+  for (const auto value : values) append_big_endian(bytes, value, 8);
   bytes.resize(parts(std::max<std::size_t>(bytes.size(), 1), cluster) * cluster);
   at = next_;
   next_ += bytes.size() / cluster;

@@ -16,7 +16,7 @@ using namespace build;
 
 constexpr std::array tenant_arg{
     arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
-constexpr std::array set_flags{
+constexpr std::array quota_set_flags{
     flag_spec{.name = "--vms", .value = "N", .help = "how many VMs it may have; none: no limit"},
     flag_spec{
         .name = "--vcpus", .value = "N", .help = "virtual CPUs of all its VMs together, or none"},
@@ -24,7 +24,7 @@ constexpr std::array set_flags{
         .name = "--memory", .value = "SIZE", .help = "memory of all its VMs together, or none"},
     flag_spec{
         .name = "--disk", .value = "SIZE", .help = "disk space of all its VMs together, or none"}};
-constexpr std::array list_flags{limit, after, stale};
+constexpr std::array quota_list_flags{limit, after, stale};
 
 checked check_tenant(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
@@ -32,7 +32,7 @@ checked check_tenant(const invocation& i) {
 }
 
 /// What is not given stays as it is; "none" lifts a limit.
-result set(const invocation& i, const request_context& c) {
+result set_quota(const invocation& i, const request_context& c) {
   using q = pb::Quota;
   if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
@@ -61,21 +61,21 @@ result set(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-result remove(const invocation& i, const request_context& c) {
+result delete_quota(const invocation& i, const request_context& c) {
   if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_quota_delete(i.args[0]);
   return propose(frame_kind::command, command, c);
 }
 
-result show(const invocation& i, const request_context& c) {
+result show_quota(const invocation& i, const request_context& c) {
   if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.set_quota_show(i.args[0]);
   return ask(query, i, c);
 }
 
-result list(const invocation& i, const request_context& c) {
+result list_quotas(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
@@ -94,7 +94,7 @@ std::string size_use_text(std::uint64_t used, bool limited, std::uint64_t most) 
   return format_size(used) + (limited ? "/" + format_size(most) : "");
 }
 
-std::string text_of(const pb::QuotaItems& quotas) {
+std::string quotas_text(const pb::QuotaItems& quotas) {
   if (quotas.items().empty()) return "no quotas\n";
   text_table table({"TENANT", ">VMS", ">VCPUS", ">MEMORY", ">DISK"});
   for (const auto& q : quotas.items()) {
@@ -108,7 +108,7 @@ std::string text_of(const pb::QuotaItems& quotas) {
 }
 
 /// A limit that there is not is null.
-json json_of(const pb::Quota& q) {
+json quota_json(const pb::Quota& q) {
   const auto most = [](bool limited, std::uint64_t n) { return limited ? json(n) : json(nullptr); };
   auto used = resources_json(q.used().takes());
   used["vms"] = q.used().vms();
@@ -124,24 +124,25 @@ json json_of(const pb::Quota& q) {
 
 const noun& quota_noun() {
   static const noun all{
-      .commands = {{"quota", "set", tenant_arg, set_flags, "limit what a tenant's VMs may have",
-                    "quota set acme --vms 50 --memory 200G", action::request, set},
+      .commands = {{"quota", "set", tenant_arg, quota_set_flags,
+                    "limit what a tenant's VMs may have", "quota set acme --vms 50 --memory 200G",
+                    action::request, set_quota},
                    {"quota", "show", tenant_arg, stale_flag,
                     "show the limits of a tenant and what it uses", "quota show acme",
-                    action::request, show},
-                   {"quota", "list", no_args, list_flags, "list all tenants that have limits",
-                    "quota list", action::request, list},
+                    action::request, show_quota},
+                   {"quota", "list", no_args, quota_list_flags, "list all tenants that have limits",
+                    "quota list", action::request, list_quotas},
                    {"quota", "delete", tenant_arg, no_flags, "remove the limits of a tenant",
-                    "quota delete acme", action::request, remove}},
+                    "quota delete acme", action::request, delete_quota}},
       .views = {{pb::Answer::kQuotasFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
-                   return text_of(r.answer->quotas());
+                   return quotas_text(r.answer->quotas());
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& quotas = r.answer->quotas();
                    if (inv != nullptr && inv->spec->verb == "show" && quotas.items_size() == 1)
-                     return json_of(quotas.items(0));
-                   return page_json("quotas", quotas.items(), json_of, quotas.truncated(),
+                     return quota_json(quotas.items(0));
+                   return page_json("quotas", quotas.items(), quota_json, quotas.truncated(),
                                     quotas.next());
                  }}}};
   return all;

@@ -44,9 +44,9 @@ constexpr std::array rule_flags{
     flag_spec{.name = "--deny",
               .help = "forbid it, whatever other rules allow; open connections stay"},
     tenant};
-constexpr std::array list_flags{limit, after, stale};
+constexpr std::array rule_list_flags{limit, after, stale};
 
-checked check_name(const invocation& i) {
+checked check_rule_name(const invocation& i) {
   if (is_dns_label(i.arg(0))) return {};
   return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
 }
@@ -65,7 +65,7 @@ checked add_labels(const invocation& i, std::string_view flag,
   return {};
 }
 
-checked add_ports(const invocation& i, pb::Rule& rule) {
+checked add_port_ranges(const invocation& i, pb::Rule& rule) {
   for (const std::string_view text : i.values("--port")) {
     const auto dash = text.find('-');
     const auto first = parse_unsigned(text.substr(0, dash), 65535);
@@ -81,8 +81,8 @@ checked add_ports(const invocation& i, pb::Rule& rule) {
   return {};
 }
 
-result create(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result create_rule(const invocation& i, const request_context& c) {
+  if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   auto& rule = *command.mutable_rule_create();
   rule.set_name(i.args[0]);
@@ -94,19 +94,19 @@ result create(const invocation& i, const request_context& c) {
   rule.set_deny(i.has("--deny"));
   const auto ok = add_labels(i, "--to", *rule.mutable_to())
                       .and_then([&] { return add_labels(i, "--from", *rule.mutable_from()); })
-                      .and_then([&] { return add_ports(i, rule); });
+                      .and_then([&] { return add_port_ranges(i, rule); });
   if (!ok) return tl::unexpected(ok.error());
   return propose(frame_kind::command, command, c);
 }
 
-result remove(const invocation& i, const request_context& c) {
-  if (auto ok = check_name(i); !ok) return tl::unexpected(ok.error());
+result delete_rule(const invocation& i, const request_context& c) {
+  if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
   pb::Command command;
   command.set_rule_delete(i.args[0]);
   return propose(frame_kind::command, command, c);
 }
 
-result list(const invocation& i, const request_context& c) {
+result list_rules(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
@@ -118,8 +118,8 @@ result list(const invocation& i, const request_context& c) {
 // ---------------------------------------------------------------- answers
 
 /// "team=shop tier=web", with the tenant where that is not the usual one.
-std::string who_text(const std::string& tenant_name,
-                     const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
+std::string selector_text(const std::string& tenant_name,
+                          const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
   std::string out = tenant_name == default_tenant ? "" : tenant_name + ": ";
   for (const auto& l : labels)
     out += (out.empty() || out.back() == ' ' ? "" : " ") + l.key() + "=" + l.value();
@@ -130,7 +130,7 @@ std::string port_text(const pb::PortRange& p) {
   return std::to_string(p.first()) + (p.last() == p.first() ? "" : "-" + std::to_string(p.last()));
 }
 
-std::string text_of(const pb::RuleItems& rules) {
+std::string rules_text(const pb::RuleItems& rules) {
   if (rules.items().empty()) return "no rules: VMs of one tenant on one network reach each other\n";
   text_table table({"RULE", "DOES", "FROM", "TO", "WHAT", "NETWORK"});
   for (const auto& r : rules.items()) {
@@ -138,8 +138,8 @@ std::string text_of(const pb::RuleItems& rules) {
     for (const auto& p : r.ports()) what += " " + port_text(p);
     table.add(
         {r.name(), r.deny() ? "shuts" : "opens",
-         r.from_addresses().empty() ? who_text(r.from_tenant(), r.from()) : r.from_addresses(),
-         who_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
+         r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
+         selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
   }
   return table.str() + more_text(rules.truncated(), rules.next());
 }
@@ -150,7 +150,7 @@ json labels_of(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels)
   return out;
 }
 
-json json_of(const pb::Rule& r) {
+json rule_json(const pb::Rule& r) {
   json ports = json::array();
   for (const auto& p : r.ports()) ports.push_back({{"first", p.first()}, {"last", p.last()}});
   return {{"name", r.name()},
@@ -172,20 +172,20 @@ const noun& rule_noun() {
   static const noun all{
       .commands = {{"rule", "create", new_rule_arg, rule_flags,
                     "allow connections between VMs, or forbid them",
-                    "rule create web-in --to team=shop --port 443", action::request, create},
-                   {"rule", "list", no_args, list_flags, "list all rules between VMs", "rule list",
-                    action::request, list},
+                    "rule create web-in --to team=shop --port 443", action::request, create_rule},
+                   {"rule", "list", no_args, rule_list_flags, "list all rules between VMs",
+                    "rule list", action::request, list_rules},
                    {"rule", "delete", rule_arg, no_flags, "delete a rule", "rule delete web-in",
-                    action::request, remove}},
+                    action::request, delete_rule}},
       .views = {{pb::Answer::kRulesFieldNumber,
                  [](const command_result& r, const invocation&, std::size_t) {
-                   return text_of(r.answer->rules());
+                   return rules_text(r.answer->rules());
                  },
                  [](const command_result& r, const invocation* inv) {
                    const auto& rules = r.answer->rules();
                    if ((inv == nullptr || inv->spec->verb != "list") && rules.items_size() == 1)
-                     return json_of(rules.items(0));
-                   return page_json("rules", rules.items(), json_of, rules.truncated(),
+                     return rule_json(rules.items(0));
+                   return page_json("rules", rules.items(), rule_json, rules.truncated(),
                                     rules.next());
                  }}}};
   return all;

@@ -60,7 +60,7 @@ struct row {
   bool (*is_same)(const vm_spec& asked, const vm_spec& there);
 };
 
-constexpr std::array rows{
+constexpr std::array compared_settings{
     row{"--vcpus", [](const vm_spec& a, const vm_spec& t) { return is_so(a.vcpus(), t.vcpus()); }},
     row{"--memory", [](const vm_spec& a,
                        const vm_spec& t) { return is_so(a.memory_bytes(), t.memory_bytes()); }},
@@ -243,7 +243,7 @@ std::vector<std::string_view> flags_that_differ(const vm_spec& asked, pb::Vm the
     there.mutable_spec()->set_backend(there.backend() != pb::BACKEND_AUTO ? there.backend()
                                                                           : asked.backend());
   std::vector<std::string_view> out;
-  for (const auto& row : rows)
+  for (const auto& row : compared_settings)
     if (!row.is_same(asked, there.spec())) out.push_back(row.flag);
   add_differing_devices(asked, there.spec(), out);
   if (!has_addresses(asked, there)) out.emplace_back("--ip");

@@ -52,7 +52,7 @@ build::result vm_screen(const invocation& i, const request_context& c) {
 }
 
 /// Width and height stand at 16 and 20 in every PNG.
-std::uint32_t number_at(std::string_view png, std::size_t offset) {
+std::uint32_t png_number_at(std::string_view png, std::size_t offset) {
   std::uint32_t out = 0;
   for (const char c : png.substr(offset, 4)) out = out << 8U | static_cast<unsigned char>(c);
   return out;
@@ -109,8 +109,8 @@ class picture_taking final : public procedure {
       return tl::unexpected(
           make_error(errc::internal, "what the VM's node has sent is no picture"));
     if (at == 0) {
-      whole_.set_width(number_at(data, 16));
-      whole_.set_height(number_at(data, 20));
+      whole_.set_width(png_number_at(data, 16));
+      whole_.set_height(png_number_at(data, 20));
       if (stream_ != nullptr) stream_->open(path_, whole_.bytes());
     }
     call_.set_id(piece.id());

@@ -26,7 +26,7 @@ constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 using kind = task::step::kind;
 
 /// The list that --label is looked up in: one tenant's.
-std::vector<std::string> list_of(const invocation& inv) {
+std::vector<std::string> names_given(const invocation& inv) {
   std::vector<std::string> out{"vm", "list", "--tenant=" + build::tenant_of(inv)};
   for (const auto& l : inv.values("--label")) out.push_back("--label=" + l);
   return out;
@@ -40,7 +40,7 @@ class several final : public procedure {
     for (const auto& name : inv_.args)
       if (seen.insert(name).second) names_.push_back(name);
     const bool are_there = inv_.spec->act == action::several;  // else --label is for the new ones
-    if (are_there && inv_.has("--label")) list_.emplace(list_of(inv_));
+    if (are_there && inv_.has("--label")) list_.emplace(names_given(inv_));
     looks_ = are_there && !list_ && names_.size() == 1;
     one_.spec = inv_.spec;
     one_.flags = inv_.flags;

@@ -22,16 +22,16 @@ constexpr std::array vm_and_name{
     arg_spec{.name = "SNAPSHOT", .kind = completes::name, .optional = true}};
 constexpr std::array name_arg{
     arg_spec{.name = "SNAPSHOT", .kind = completes::listed, .choices = "snapshot"}};
-constexpr std::array tenant_flags{tenant};
-constexpr std::array create_flags{
+constexpr std::array snapshot_flags{tenant};
+constexpr std::array snapshot_create_flags{
     flag_spec{.name = "--memory",
               .help = "also the running guest's memory, for warm starts; copies share its secrets"},
     tenant, time_limit};
-constexpr std::array restore_flags{
+constexpr std::array snapshot_restore_flags{
     flag_spec{.name = "--cold", .help = "boot, although the snapshot has the guest's memory"},
     tenant};
 constexpr std::uint32_t memory_level = 2;
-constexpr std::array list_flags{limit, after, stale};
+constexpr std::array snapshot_list_flags{limit, after, stale};
 
 /// As the cluster knows it.
 tl::expected<std::string, error> whole_name(const invocation& i, std::string_view name) {
@@ -48,7 +48,7 @@ struct wanted_snapshot {
 };
 
 /// "VM SNAPSHOT", or "VM@SNAPSHOT", of which each VM may have one of that name.
-tl::expected<wanted_snapshot, error> wanted_by(const invocation& i) {
+tl::expected<wanted_snapshot, error> snapshot_named_in(const invocation& i) {
   if (i.args.size() > 1) {
     const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
     if (!name) return tl::unexpected(name.error());
@@ -69,8 +69,8 @@ tl::expected<wanted_snapshot, error> wanted_by(const invocation& i) {
 }
 
 /// The procedure does it; this checks what was typed.
-result create(const invocation& i, const request_context& c) {
-  const auto wanted = wanted_by(i);
+result create_snapshot(const invocation& i, const request_context& c) {
+  const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Query query;
   auto& take = *query.mutable_job_start()->mutable_snapshot();
@@ -86,7 +86,7 @@ class snapshot_create final : public procedure {
   explicit snapshot_create(const procedure_plan& plan)
       : inv_(plan.inv),
         timeout_ms_(plan.timeout_ms),
-        wanted_(wanted_by(plan.inv)),
+        wanted_(snapshot_named_in(plan.inv)),
         job_("snapshot " + plan.inv.args.back(), timeout_ms_) {}
 
   task::step start(task_clock /*now*/) override {
@@ -147,7 +147,7 @@ std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
 }
 
 result restore(const invocation& i, const request_context& c) {
-  const auto wanted = wanted_by(i);
+  const auto wanted = snapshot_named_in(i);
   if (!wanted) return tl::unexpected(wanted.error());
   pb::Command command;
   auto& restored = *command.mutable_snapshot_restore();
@@ -158,7 +158,7 @@ result restore(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-result remove(const invocation& i, const request_context& c) {
+result delete_snapshot(const invocation& i, const request_context& c) {
   const auto name = whole_name(i, i.arg(0));
   if (!name) return tl::unexpected(name.error());
   pb::Command command;
@@ -166,7 +166,7 @@ result remove(const invocation& i, const request_context& c) {
   return propose(frame_kind::command, command, c);
 }
 
-result list(const invocation& i, const request_context& c) {
+result list_snapshots(const invocation& i, const request_context& c) {
   const auto most = limit_flag(i);
   if (!most) return tl::unexpected(most.error());
   pb::Query query;
@@ -183,7 +183,7 @@ std::vector<pb::Image> snapshots_in(const pb::ImageItems& images) {
   return out;
 }
 
-std::string text_of(const pb::ImageItems& images, const node_names& names) {
+std::string snapshots_text(const pb::ImageItems& images, const node_names& names) {
   const auto snapshots = snapshots_in(images);
   if (snapshots.empty()) return "no snapshots\n" + more_text(images.truncated(), images.next());
   const bool some_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
@@ -211,22 +211,23 @@ std::string text_of(const pb::ImageItems& images, const node_names& names) {
 
 const noun& snapshot_noun() {
   static const noun all{
-      .commands = {{"snapshot", "create", vm_and_name, create_flags,
+      .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
                     "keep a VM's disks as they are now; also an image for new VMs",
-                    "snapshot create web@before-update", action::request, create, make_create},
-                   {"snapshot", "list", no_args, list_flags, "list all snapshots", "snapshot list",
-                    action::request, list},
-                   {"snapshot", "restore", vm_and_name, restore_flags,
+                    "snapshot create web@before-update", action::request, create_snapshot,
+                    make_create},
+                   {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots",
+                    "snapshot list", action::request, list_snapshots},
+                   {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
                     "replace the disks of a stopped VM by those of a snapshot",
                     "snapshot restore web@before-update", action::request, restore},
-                   {"snapshot", "delete", name_arg, tenant_flags,
+                   {"snapshot", "delete", name_arg, snapshot_flags,
                     "delete a snapshot that no VM uses", "snapshot delete web@before-update",
-                    action::request, remove}},
+                    action::request, delete_snapshot}},
       .views = {{pb::Answer::kImagesFieldNumber,
                  [](const command_result& r, const invocation& inv, std::size_t) {
                    const auto& images = r.answer->images();
                    const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
-                   return text_of(images, inv.names()) +
+                   return snapshots_text(images, inv.names()) +
                           (is_new ? template_advice(images.items(0)) : "");
                  },
                  [](const command_result& r, const invocation* inv) {

@@ -36,7 +36,7 @@ sum_line read_line(std::string_view line) {
 }
 
 /// Whether that file is named there: behind a folder, in brackets, marked as binary.
-bool names(std::string_view text, std::string_view name) {
+bool names_file(std::string_view text, std::string_view name) {
   for (auto at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1)) {
     constexpr std::string_view before = " \t*(/\\\"";
     constexpr std::string_view behind = " \t)\"";
@@ -81,7 +81,7 @@ tl::expected<std::string, error> sum_in(std::string_view text, std::string_view 
   // The longer one where a file has both.
   const sum_line* best = nullptr;
   for (const auto& sum : sums)
-    if (!name.empty() && (names(sum.before, name) || names(sum.behind, name)) &&
+    if (!name.empty() && (names_file(sum.before, name) || names_file(sum.behind, name)) &&
         (best == nullptr || sum.digits.size() > best->digits.size()))
       best = &sum;
   if (best == nullptr && sums.size() == 1) best = &sums.front();

@@ -24,7 +24,7 @@ constexpr std::array on_off_arg{
     arg_spec{.name = "on|off", .kind = completes::choice, .choices = "on|off"}};
 constexpr std::array file_arg{arg_spec{.name = "FILE", .kind = completes::file}};
 constexpr std::array filter_arg{arg_spec{.name = "FILTER", .optional = true}};
-constexpr std::array vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
+constexpr std::array target_vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
 constexpr std::string_view phases =
     "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleted";
 constexpr std::array watch_flags{
@@ -130,9 +130,9 @@ const noun& tool_noun() {
                         "timing on", action::timing, nullptr},
            command_spec{"", "source", file_arg, no_flags, "run the commands in a file",
                         "source setup.blx", action::source, nullptr},
-           command_spec{"wait", "vm", vm_arg, wait_flags, "wait until a VM is in a phase",
+           command_spec{"wait", "vm", target_vm_arg, wait_flags, "wait until a VM is in a phase",
                         "wait vm web --for=running", action::wait_vm, vm_show},
-           command_spec{"wait", "job", vm_arg, wait_job_flags,
+           command_spec{"wait", "job", target_vm_arg, wait_job_flags,
                         "wait until a job has ended; gives its last output and exit code",
                         "wait job test-1", action::request, vm_show, make_job_wait},
            command_spec{"", "metrics", filter_arg, no_flags, "print the metrics of this node",

@@ -84,7 +84,7 @@ result trash_list(const invocation& i, const request_context& c) {
 // ---------------------------------------------------------------- answers
 
 /// "1 day", "36 hours", "90 seconds".
-std::string period_text(std::uint32_t seconds) {
+std::string trash_period_text(std::uint32_t seconds) {
   constexpr std::array<std::pair<std::uint32_t, const char*>, 4> units{
       {{86'400, "day"}, {3'600, "hour"}, {60, "minute"}, {1, "second"}}};
   const auto& unit =
@@ -168,7 +168,7 @@ std::string way_back_text(const pb::Vm& vm) {
   const auto goes = [](const pb::Disk& disk) { return disk.image().empty() && !disk.leaving(); };
   if (!vm.has_trashing() || std::ranges::none_of(vm.disks(), goes)) return {};
   return "; '" + command_about("vm undelete", vm.spec().tenant(), vm.spec().name()) +
-         "' takes it back for " + period_text(vm.trashing().seconds());
+         "' takes it back for " + trash_period_text(vm.trashing().seconds());
 }
 
 std::string undeleted_text(const command_result& r, const node_names& names) {

@@ -19,13 +19,13 @@ namespace {
 
 // Small enough that both sides' heaps keep the memory for them: new pages cost more than the way.
 constexpr std::size_t piece_bytes = 256 * limits::KiB;
-constexpr int under_way_max = 8;
+constexpr int upload_window = 8;
 constexpr std::uint32_t try_again_ms = 1000;
 constexpr int tries_max = 30;
-constexpr std::uint64_t block_bytes = 512;  // of st_blocks
+constexpr std::uint64_t stat_block_bytes = 512;  // of st_blocks
 
 /// `offset`: of the part that is sent; several may be sent of one file.
-std::uint64_t id_of(const std::string& path, const struct stat& info, std::uint64_t offset) {
+std::uint64_t upload_id(const std::string& path, const struct stat& info, std::uint64_t offset) {
   const auto whole = std::filesystem::absolute(path).lexically_normal().string();
   return hash_text(whole + '\0' + std::to_string(info.st_size) + '\0' +
                    std::to_string(info.st_mtim.tv_sec) + '.' +
@@ -59,9 +59,9 @@ tl::expected<void, error> upload::open() {
     return tl::unexpected(
         make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
   if (!is_part_) size_ = static_cast<std::uint64_t>(info.st_size);
-  takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * block_bytes);
+  takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * stat_block_bytes);
   // Nothing says when a device was written to: what an earlier try has sent may be old.
-  id_ = is_device ? random_bits() : id_of(path, info, offset_);
+  id_ = is_device ? random_bits() : upload_id(path, info, offset_);
   return {};
 }
 
@@ -131,7 +131,7 @@ bool upload::is_changed() const {
   struct stat info {};
   return ::fstat(file_.get(), &info) != 0 ||
          (S_ISREG(info.st_mode) &&
-          id_of(expand_home(path_, home_directory()), info, offset_) != id_);
+          upload_id(expand_home(path_, home_directory()), info, offset_) != id_);
 }
 
 request upload::piece_with(std::string data) {
@@ -163,7 +163,7 @@ task::step upload::send_next() {
 
 task::step upload::send_more() {
   task::step out{.what = task::step::kind::send};
-  while (under_way_ < under_way_max && *sent_ < size_) {
+  while (under_way_ < upload_window && *sent_ < size_) {
     std::string data(std::min<std::uint64_t>(piece_bytes, size_ - *sent_), '\0');
     const auto n =
         ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));

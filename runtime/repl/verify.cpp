@@ -60,7 +60,7 @@ std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names
   return out;
 }
 
-std::string progress_text(const pb::NamedDisk& disk) {
+std::string verify_progress_text(const pb::NamedDisk& disk) {
   const auto& copies = disk.disk().copies();
   if (std::ranges::count_if(copies, [](const auto& c) { return is_good(c); }) < 2)
     return "waiting until another copy is in sync";
@@ -120,7 +120,7 @@ class verification final : public procedure {
     if (!disk.has_verifying())
       return finish_with(make_error(errc::cancelled, "the comparison ended without a result",
                                     "it was aborted, or the VM was stopped or lost the disk"));
-    return wait(now, "comparing the copies of " + name_ + ": " + progress_text(disk));
+    return wait(now, "comparing the copies of " + name_ + ": " + verify_progress_text(disk));
   }
 
   task::step on_timer(task_clock now) override {
@@ -194,7 +194,7 @@ std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
   std::string out;
   if (disk.has_verifying())
     out += "comparing its copies since " + format_utc(disk.verifying().since_ms()) + ": " +
-           progress_text(disk) + "\n";
+           verify_progress_text(disk) + "\n";
   if (!disk.has_verified())
     return out.empty() && disk.disk().copies_size() > 1 && !disk.vm().empty()
                ? "its copies have not been compared yet\n"

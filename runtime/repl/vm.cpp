@@ -43,7 +43,7 @@ constexpr std::array vm_flags{by_label, tenant};
 constexpr flag_spec force{.name = "--force",
                           .help = "switch it off at once, without asking the guest"};
 constexpr std::array stop_flags{force, by_label, tenant};
-constexpr std::array delete_flags{
+constexpr std::array vm_delete_flags{
     force,
     flag_spec{.name = "--keep-disk", .help = "keep its disks, for another VM"},
     flag_spec{.name = "--now", .help = "delete it for good, without the trash"},
@@ -55,7 +55,7 @@ constexpr std::array start_flags{
               .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
     flag_spec{.name = "--discard-memory", .help = "boot a suspended VM, as after a power cut"},
     by_label, tenant};
-constexpr std::array list_flags{
+constexpr std::array vm_list_flags{
     with_label,
     flag_spec{
         .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
@@ -317,13 +317,14 @@ const noun& vm_noun() {
            command_spec{"vm", "move", vm_arg, move_flags,
                         "move a VM to another node, while it runs if it can", "vm move db --to 2",
                         action::request, vm_move, make_move},
-           command_spec{"vm", "delete", vms_arg, delete_flags, "delete VMs, with their own disks",
-                        "vm delete web", action::several, act<pb::VM_DELETE>},
+           command_spec{"vm", "delete", vms_arg, vm_delete_flags,
+                        "delete VMs, with their own disks", "vm delete web", action::several,
+                        act<pb::VM_DELETE>},
            command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
                         "take a deleted VM back from the trash, with its disks", "vm undelete db",
                         action::request, vm_undelete},
            vm_import_command(),
-           command_spec{"vm", "list", no_args, list_flags, "list all VMs", "vm list",
+           command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
                         action::request, vm_list, make_sorted_list},
            command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
                         "vm show web", action::request, vm_show, make_vm_showing},

@@ -29,7 +29,7 @@ namespace {
 using namespace build;
 namespace fs = std::filesystem;
 
-constexpr std::size_t under_way_max = 8;  // as upload.cpp has it
+constexpr std::size_t download_window = 8;  // as upload.cpp has it
 constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
 constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
                                  arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
@@ -39,7 +39,7 @@ constexpr std::array restore_args{
 constexpr std::array test_args{arg_spec{.name = "VM", .kind = completes::vm}};
 constexpr std::array backup_flags{tenant, time_limit};
 
-result create(const invocation& i, const request_context& c) {
+result create_backup(const invocation& i, const request_context& c) {
   if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
   pb::Query query;
   query.mutable_vm_show()->set_tenant(tenant_of(i));
@@ -134,7 +134,7 @@ class backup_create final : public backup_taking {
   /// Several are under way, and answered in any order: a busy node refuses the last ones first.
   task::step go_on() override {
     task::step out{.what = task::step::kind::send};
-    while (asked_.size() < under_way_max && (!again_.empty() || next_ < disk().bytes())) {
+    while (asked_.size() < download_window && (!again_.empty() || next_ < disk().bytes())) {
       auto at = next_;
       if (again_.empty()) {
         next_ += piece_bytes;
@@ -264,7 +264,8 @@ const noun& backup_noun() {
   static const noun all{
       .commands = {{"backup", "create", create_args, backup_flags,
                     "save a VM in a local file, while it runs, with its settings in FILE.json",
-                    "backup create web web.qcow2", action::request, create, make_backup_create},
+                    "backup create web web.qcow2", action::request, create_backup,
+                    make_backup_create},
                    {"backup", "restore", restore_args, restore_flags,
                     "create a VM from such a file, or from a backup on a target",
                     "backup restore web.qcow2 web2", action::request, backup_restore,

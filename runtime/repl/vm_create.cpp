@@ -90,7 +90,7 @@ checked check_several(const invocation& i) {
   return spec_for(one, {}).map([](const pb::VmSpec&) {});
 }
 
-result create(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
+result create_request(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
   pb::Command command;
   command.mutable_vm_create()->set_cold(i.has("--cold"));
   *command.mutable_vm_create()->mutable_spec() = spec;
@@ -237,7 +237,7 @@ class vm_creation final : public procedure {
     c.client = op_.client;
     c.seq = op_.seq;
     c.timeout_ms = timeout_ms_;
-    return send_one(create(spec, inv_, c));
+    return send_one(create_request(spec, inv_, c));
   }
 
   /// The VM of that name is what somebody asks for, or the refusal says what it is not.
@@ -290,7 +290,7 @@ class vm_creation final : public procedure {
 
 result build::vm_create(const invocation& i, const request_context& c) {
   const auto spec = spec_for(i, {});
-  return spec ? create(*spec, i, c) : tl::unexpected(spec.error());
+  return spec ? create_request(*spec, i, c) : tl::unexpected(spec.error());
 }
 
 std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {

@@ -78,7 +78,7 @@ const char* fate_name(pb::ImportReport::Row::Fate fate) {
   return fate == row::TAKEN ? "taken" : fate == row::TRANSLATED ? "translated" : "lost";
 }
 
-std::string report_text(const pb::ImportReport& report, std::size_t columns) {
+std::string import_report_text(const pb::ImportReport& report, std::size_t columns) {
   const auto cell = [&](const std::string& text) {
     constexpr std::size_t uuid_columns = 36;
     return columns == any_width ? printable(text) : abridged(printable(text), uuid_columns);
@@ -97,7 +97,7 @@ std::string report_text(const pb::ImportReport& report, std::size_t columns) {
   return out;
 }
 
-json report_json(const pb::ImportReport& report) {
+json import_report_json(const pb::ImportReport& report) {
   json rows = json::array();
   for (const auto& r : report.rows())
     rows.push_back({{"fate", fate_name(r.fate())},
@@ -182,7 +182,7 @@ class vm_import final : public vm_from_files {
     return finish_with(std::move(r));
   }
   [[nodiscard]] task::step with_report(task::step s) const {
-    s.note = report_text(plan_.report, 0);
+    s.note = import_report_text(plan_.report, 0);
     s.note.pop_back();
     return s;
   }
@@ -273,10 +273,10 @@ command_spec vm_import_command() {
 view import_report_view() {
   return {pb::Answer::kImportReportFieldNumber,
           [](const command_result& r, const invocation&, std::size_t columns) {
-            return report_text(r.answer->import_report(), columns);
+            return import_report_text(r.answer->import_report(), columns);
           },
           [](const command_result& r, const invocation*) {
-            return report_json(r.answer->import_report());
+            return import_report_json(r.answer->import_report());
           }};
 }
 

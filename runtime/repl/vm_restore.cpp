@@ -21,10 +21,10 @@ namespace {
 
 using namespace build;
 
-class backup_restore final : public vm_from_files {
+class restore_from_file final : public vm_from_files {
  public:
   /// No next try can use a part of an archive.
-  explicit backup_restore(const procedure_plan& plan)
+  explicit restore_from_file(const procedure_plan& plan)
       : vm_from_files(plan, plan.inv.stream != nullptr ? uploads_stay::never
                                                        : uploads_stay::unless_given_up) {
     if (inv().stream != nullptr) archive_.emplace(*inv().stream);
@@ -181,7 +181,7 @@ result build::backup_restore(const invocation& i, const request_context& c) {
 
 std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
   if (plan.inv.has("--vm") && plan.inv.args.empty()) return make_backup_fetch(plan);
-  return within_time_limit(plan, std::make_unique<repl::backup_restore>(plan));
+  return within_time_limit(plan, std::make_unique<restore_from_file>(plan));
 }
 
 }  // namespace blixard::repl

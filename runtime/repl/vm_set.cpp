@@ -22,7 +22,7 @@ namespace {
 
 using namespace build;
 
-constexpr std::uint32_t look_every_ms = 200;
+constexpr std::uint32_t change_poll_ms = 200;
 constexpr std::uint32_t looks_max = 15;
 constexpr std::uint32_t changes_all = 2;  // level of the cluster from which on a VM can have these
 /// What members of every level change.
@@ -229,7 +229,7 @@ class vm_setting final : public procedure {
     set_ = std::move(got);
     if (!is_being_taken(set_.answer->vm()) || ++looks_ > looks_max) return end(now);
     doing_ = work::look;
-    return {.what = task::step::kind::wait, .wait_ms = look_every_ms};
+    return {.what = task::step::kind::wait, .wait_ms = change_poll_ms};
   }
 
   task::step end(task_clock now) {

@@ -177,7 +177,7 @@ std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& 
   return out;
 }
 
-void add_image(const pb::VmSpec& spec, text_fields& f) {
+void add_image_rows(const pb::VmSpec& spec, text_fields& f) {
   f.add("image", spec.image());
   if (spec.has_qemu()) {
     f.add("kernel", spec.qemu().kernel());
@@ -304,7 +304,7 @@ json runs_as_json(const pb::Vm& vm) {
           {"ports", ports_json(has.ports())}};
 }
 
-json image_json(const pb::QemuImage& image) {
+json qemu_image_json(const pb::QemuImage& image) {
   const auto& backing = image.backing_images();
   return {{"kernel", image.kernel()},
           {"initrd", image.initrd()},
@@ -332,7 +332,7 @@ json placement_json(const pb::Placement& p) {
           {"spread", p.spread()}};
 }
 
-json disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
+json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
   json out = json::array();
   for (const auto& d : disks) {
     if (is_firmware(d)) continue;
@@ -389,7 +389,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   add_disks(vm, names, f);
   add_devices(vm, f);
   add_policies(vm, names, f);
-  add_image(spec, f);
+  add_image_rows(spec, f);
   f.add("warm start", warm_text(vm));
   f.add("tpm", tpm_text(vm));
   f.add("windows", windows_text(vm));
@@ -475,7 +475,7 @@ json vm_json(const pb::Vm& vm) {
       {"events", events_json(vm.events())},
       {"uuid", guest_uuid(vm.spec(), uuid_text(vm.uuid()))},
       {"ports", ports_json(spec.ports())},
-      {"image", image_json(spec.qemu())},
+      {"image", qemu_image_json(spec.qemu())},
       {"command", json(std::vector(argv.begin(), argv.end()))},
       {"env", labels_json(spec.process().env())},
       {"restart", restart_json(spec.restart())},
@@ -496,7 +496,7 @@ json vm_json(const pb::Vm& vm) {
       {"first_boot", first_boot_json(spec)},
       {"runs_as", runs_as_json(vm)},
       {"next_start", next_start_json(vm)},
-      {"disks", disks_json(vm.disks())},
+      {"disks", vm_disks_json(vm.disks())},
       {"io", limits_json(spec.io())},
       {"devices", devices_json(vm)},
       {"traces", json(std::vector(vm.traces().begin(), vm.traces().end()))},

@@ -10,7 +10,7 @@ constexpr std::string_view special = " \t\r\n'\"\\#";
 
 bool is_blank(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
 
-tl::unexpected<error> refuse(std::string message, std::string hint) {
+tl::unexpected<error> syntax_error(std::string message, std::string hint) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
@@ -29,15 +29,16 @@ class splitter {
         // Of a file with the line ends of old Macs all would be one comment.
         const auto end = line_.find('\r', at_);
         if (end != std::string_view::npos && !std::ranges::all_of(line_.substr(end), is_blank))
-          return refuse("a comment contains a carriage return",
-                        "save the text with Unix or Windows line endings");
+          return syntax_error("a comment contains a carriage return",
+                              "save the text with Unix or Windows line endings");
         break;
       } else if (c == '\'' || c == '"') {
         if (!quoted(c))
-          return refuse(std::string("a ") + c + " is not closed", "quotes come in pairs");
+          return syntax_error(std::string("a ") + c + " is not closed", "quotes come in pairs");
       } else if (c == '\\') {
         if (at_ + 1 == line_.size())
-          return refuse("the line ends with a backslash", "write \\\\ for a backslash itself");
+          return syntax_error("the line ends with a backslash",
+                              "write \\\\ for a backslash itself");
         take(line_[at_ + 1]);
         at_ += 2;
       } else {

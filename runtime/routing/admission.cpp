@@ -3,13 +3,10 @@
 #include <algorithm>
 
 #include "messages/check.hpp"
+#include "runtime/base/durations.hpp"
 
 namespace blixard::routing {
-namespace {
-
-constexpr std::uint64_t ns_per_ms = 1'000'000;
-
-}  // namespace
+namespace {}  // namespace
 
 admission::admission(const admission_config& config) : config_(config) {
   CHECK_LE(config.retry_after_min_ms, config.retry_after_max_ms);

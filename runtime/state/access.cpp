@@ -84,7 +84,7 @@ void may_set(const machine::tables& t, const pb::Command& c, judge& j) {
             "the first row for " + quote(wanted.name()) + ", which ends what it has as '*',");
 }
 
-bool is_well_formed(const pb::AccessSet& wanted, pb::Answer& answer) {
+bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
   const auto no = [&](std::string why) {
     refuse(answer, errc::invalid_argument, std::move(why));
     return false;
@@ -99,7 +99,7 @@ bool is_well_formed(const pb::AccessSet& wanted, pb::Answer& answer) {
 }
 
 void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answer) {
-  if (!is_well_formed(wanted, answer)) return;
+  if (!is_valid_access(wanted, answer)) return;
   auto& table = std::get<access_table>(w.tables.all);
   if (wanted.forget()) {
     if (!table.erase(wanted.name()))

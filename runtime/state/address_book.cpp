@@ -15,13 +15,15 @@ bool same_message(const google::protobuf::MessageLite& a, const google::protobuf
 }
 
 template <class Items>
-bool are_same(const Items& a, const Items& b) {
+bool are_same_messages(const Items& a, const Items& b) {
   return std::equal(a.begin(), a.end(), b.begin(), b.end(), same_message);
 }
 
-bool is_same(const pb::Vm& a, const pb::Vm& b) {
-  return are_same(a.nics(), b.nics()) && are_same(a.next().nics(), b.next().nics()) &&
-         are_same(a.spec().publish(), b.spec().publish()) && a.spec().uuid() == b.spec().uuid();
+bool has_same_addresses(const pb::Vm& a, const pb::Vm& b) {
+  return are_same_messages(a.nics(), b.nics()) &&
+         are_same_messages(a.next().nics(), b.next().nics()) &&
+         are_same_messages(a.spec().publish(), b.spec().publish()) &&
+         a.spec().uuid() == b.spec().uuid();
 }
 
 /// What it has, and what it gets with its next start, which is nobody else's either.
@@ -48,7 +50,7 @@ std::set<std::string> networks_of(const pb::Vm& vm) {
 }  // namespace
 
 void address_book::update(const pb::Vm* old, const pb::Vm* now) {
-  if (old != nullptr && now != nullptr && is_same(*old, *now)) return;
+  if (old != nullptr && now != nullptr && has_same_addresses(*old, *now)) return;
   if (old != nullptr) remove(*old);
   if (now != nullptr) add(*now);
 }

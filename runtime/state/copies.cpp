@@ -28,7 +28,7 @@ void change_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
       if (c.node() == node) change(c);
 }
 
-void enter(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
+void set_copy_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
   if (c.state() == state) return;
   c.set_state(state);
   c.set_since_ms(now_ms);
@@ -57,16 +57,17 @@ tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::
   if (vm.disks_open() && !planted(copies_bug::open_keeps_copies))
     for (const auto& c : vm.disks(0).copies())
       if (c.node() != change.node() && is_good(c))
-        change_on(vm, c.node(), [&](copy& one) { enter(one, pb::Disk::COPY_OUT, now_ms); });
+        change_on(vm, c.node(),
+                  [&](copy& one) { set_copy_state(one, pb::Disk::COPY_OUT, now_ms); });
   vm.set_disks_open(true);
   vm.set_disks_opener(change.opener());
   return {};
 }
 
-tl::expected<void, error> take_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
+tl::expected<void, error> mark_copy_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
   if (!has_good_copy_beside(vm, node))
     return refused(errc::invalid_state, copy_label(node) + " is the only good one");
-  change_on(vm, node, [&](copy& c) { enter(c, pb::Disk::COPY_OUT, now_ms); });
+  change_on(vm, node, [&](copy& c) { set_copy_state(c, pb::Disk::COPY_OUT, now_ms); });
   return {};
 }
 
@@ -75,21 +76,21 @@ tl::expected<void, error> bring_up(pb::Vm& vm, std::uint64_t node, pb::Disk::Cop
                                    std::int64_t now_ms) {
   if (is_good(*copy_on(vm, node_id{node})))
     return refused(errc::invalid_state, copy_label(node) + " is in sync");
-  change_on(vm, node, [&](copy& c) { enter(c, to, now_ms); });
+  change_on(vm, node, [&](copy& c) { set_copy_state(c, to, now_ms); });
   return {};
 }
 
 /// Between two relays of one guest: what the one before says of its disks must not be taken for a
 /// word about others, so it has closed them. A VM without copies has no relay.
-tl::expected<void, error> refit(const pb::Vm& vm) {
+tl::expected<void, error> refit_copies(const pb::Vm& vm) {
   const bool has_relay =
       !vm.disks().empty() && vm.disks(0).image().empty() && (is_copied(vm) || !can_be_copied(vm));
   if (vm.disks_open() && has_relay) return refused(errc::invalid_state, "its disks are open");
   return {};
 }
 
-tl::expected<void, error> carry_out(pb::Vm& vm, const pb::CopiesChange& change,
-                                    std::int64_t now_ms) {
+tl::expected<void, error> apply_copies_change(pb::Vm& vm, const pb::CopiesChange& change,
+                                              std::int64_t now_ms) {
   switch (change.what()) {
     case pb::CopiesChange::OPEN:
       return open(vm, change, now_ms);
@@ -97,13 +98,13 @@ tl::expected<void, error> carry_out(pb::Vm& vm, const pb::CopiesChange& change,
       vm.set_disks_open(false);
       return {};
     case pb::CopiesChange::OUT:
-      return take_out(vm, change.copy(), now_ms);
+      return mark_copy_out(vm, change.copy(), now_ms);
     case pb::CopiesChange::REWRITE:
       return bring_up(vm, change.copy(), pb::Disk::COPY_REWRITTEN, now_ms);
     case pb::CopiesChange::IN_SYNC:
       return bring_up(vm, change.copy(), pb::Disk::COPY_IN_SYNC, now_ms);
     case pb::CopiesChange::REFIT:
-      return refit(vm);
+      return refit_copies(vm);
     case pb::CopiesChange::PROGRESS:
     case pb::CopiesChange::VERIFY:
     case pb::CopiesChange::HAND_OVER:
@@ -204,14 +205,14 @@ tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& chan
               [&](copy& c) { c.set_percent(std::min(change.percent(), std::uint32_t{100})); });
     return {};
   }
-  if (auto done = carry_out(vm, change, now_ms); !done) return done;
+  if (auto done = apply_copies_change(vm, change, now_ms); !done) return done;
   raise_generation(vm, change);
   return {};
 }
 
 bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms) {
   if (is_unsure_of_copies(vm)) return false;  // its file says what it is worth
-  if (!take_out(vm, node.value(), now_ms)) return false;
+  if (!mark_copy_out(vm, node.value(), now_ms)) return false;
   // What is on its way about that copy was about another file.
   vm.set_copies_generation(vm.copies_generation() + 1);
   return true;
@@ -225,7 +226,7 @@ void doubt_copies(pb::Vm& vm, std::uint64_t generation) {
     for (auto& c : *disk.mutable_copies())
       // The second copy of a VM that is to have one is of a move. Alone it would start, whatever
       // its file says: then nothing asks that.
-      if (vm.spec().copies() > 1 || is_good(c)) enter(c, pb::Disk::COPY_IN_SYNC, 0);
+      if (vm.spec().copies() > 1 || is_good(c)) set_copy_state(c, pb::Disk::COPY_IN_SYNC, 0);
 }
 
 tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,

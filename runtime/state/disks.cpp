@@ -31,7 +31,6 @@ using copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
 constexpr std::size_t loose_disks_max = 100'000;
 
 std::string disk_label(std::string_view name) { return "disk " + quote(name); }
-std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 
 std::string nodes_text(const copies& all) {
   std::string out;
@@ -63,14 +62,14 @@ class disk_commands : at_work {
   }
 };
 
-void refuse_unknown(std::string_view tenant, std::string_view name, pb::Answer& answer) {
+void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer) {
   std::string what = "there is no " + disk_label(name);
   if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
   refuse(answer, errc::not_found, std::move(what), "see `disk list`");
 }
 
 /// The hint for who needs a disk that this VM has.
-std::string how_to_get(const at_work& w, const pb::Vm& user, const std::string& disk) {
+std::string detach_hint(const at_work& w, const pb::Vm& user, const std::string& disk) {
   std::string detach = "`disk detach " + disk + "` first";
   if (!user.disks(place_of(user, disk)).leaving()) return detach;
   return w.worded(
@@ -149,13 +148,13 @@ void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
   const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
-    if (!user) return refuse_unknown(tenant, request.name(), answer);
+    if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
     if (const int place = place_of(*user, request.name());
         user == vm && user->disks(place).leaving())
       return stay(*user, place, answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
-                  how_to_get(*this, *user, request.name()));
+                  detach_hint(*this, *user, request.name()));
   }
   if (!vm) return no_such_vm(answer, tenant, request.vm());
   if (!found->waits_for().empty() && found->waits_for() != request.vm())
@@ -265,7 +264,7 @@ void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
   const auto vm = vms_and_nodes.vm_with_disk(tenant, request.name());
   if (!vm) {
     const auto* loose = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
-    if (loose == nullptr) return refuse_unknown(tenant, request.name(), answer);
+    if (loose == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
     return loose->waits_for().empty() ? show(*loose, answer) : stop_waiting(*loose, answer);
   }
   if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
@@ -320,7 +319,7 @@ void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
   const std::string tenant{tenant_or_default(request.tenant())};
   const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
   const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
-  if (found == nullptr && !vm) return refuse_unknown(tenant, request.name(), answer);
+  if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
   const int place = vm ? place_of(*vm, request.name()) : 0;
   if (level() >= devices_level && request.has_io() && request.bytes() == 0)
     return limit(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
@@ -355,10 +354,10 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
   const auto* found = vms_and_nodes.loose_disks().find(key);
   if (found == nullptr) {
     const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
-    if (!user) return refuse_unknown(tenant, request.name(), answer);
+    if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
     return refuse(answer, errc::invalid_state,
                   vm_label(*user) + " has " + disk_label(request.name()),
-                  how_to_get(*this, *user, request.name()) +
+                  detach_hint(*this, *user, request.name()) +
                       (level() < attached_stay_level ? "; deleting the VM deletes its disks" : ""));
   }
   if (!found->waits_for().empty())
@@ -374,16 +373,16 @@ void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::DiskRef& q, const rights& asker,
-              pb::Answer& out) {
+void show_disk(const machine::tables& t, const pb::DiskRef& q, const rights& asker,
+               pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
-  if (!asker.sees(tenant)) return refuse_unknown(tenant, q.name(), out);
+  if (!asker.sees(tenant)) return refuse_unknown_disk(tenant, q.name(), out);
   if (const auto* loose = t.vms_and_nodes.loose_disks().find(disk_key(tenant, q.name()))) {
     *out.mutable_disks()->add_items() = *loose;
     return;
   }
   const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
-  if (!vm) return refuse_unknown(tenant, q.name(), out);
+  if (!vm) return refuse_unknown_disk(tenant, q.name(), out);
   *out.mutable_disks()->add_items() = as_named(*vm, place_of(*vm, q.name()));
 }
 
@@ -467,7 +466,7 @@ const noun& disk_noun() {
                     needs::its_operator, run<&c::disk_delete, &disk_commands::remove>}},
       .queries = {{.field = q::kDiskShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::disk_show, show_one>},
+                   .answer = reply_as_seen<&q::disk_show, show_disk>},
                   {.field = q::kDiskListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,

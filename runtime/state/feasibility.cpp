@@ -154,7 +154,7 @@ bool has_device(const pb::Node& n, const std::string& name) {
   return std::ranges::find(n.devices(), name, &pb::HostDevice::name) != n.devices().end();
 }
 
-bool check_devices(const request& r, const node_usage& n, collector& c) {
+bool check_node_devices(const request& r, const node_usage& n, collector& c) {
   if (r.in.level < devices_level) return false;
   for (int i = 0; i < r.spec.devices_size(); ++i) {
     const auto& name = r.spec.devices(i);
@@ -401,7 +401,8 @@ bool find_objections(const request& r, const node_usage& n, std::vector<objectio
     return false;
   }
   return !check_identity(r, n, c) && !check_labels(r, n, c) && !check_capacity(r, n, c) &&
-         !check_group(r, n, c) && !check_ports(r, n, c) && !check_devices(r, n, c) && c.clean();
+         !check_group(r, n, c) && !check_ports(r, n, c) && !check_node_devices(r, n, c) &&
+         c.clean();
 }
 
 void describe(const request& r, const node_usage& n, const std::vector<objection>& against,

@@ -29,7 +29,7 @@ bool no(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
   return false;
 }
 
-std::string label_of(const pb::Image& image) {
+std::string image_label(const pb::Image& image) {
   return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
 }
 
@@ -44,9 +44,9 @@ bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
 }
 
 std::string needs_text(const pb::Image& image) {
-  return label_of(image) + (image.firmware() == pb::FIRMWARE_UEFI
-                                ? " starts only with UEFI"
-                                : " starts only with a BIOS: it has no EFI partition");
+  return image_label(image) + (image.firmware() == pb::FIRMWARE_UEFI
+                                   ? " starts only with UEFI"
+                                   : " starts only with a BIOS: it has no EFI partition");
 }
 
 /// Its firmware reads all of that when it starts, and never again.
@@ -135,11 +135,11 @@ bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
   const auto its = std::ranges::find(image.files(), firmware_disk_name, &pb::ImageFile::disk);
   if (its != image.files().end() && its->disk_bytes() > firmware_disk_bytes)
     return no(answer, errc::invalid_argument,
-              "the firmware disk of " + label_of(image) + " is larger than " +
+              "the firmware disk of " + image_label(image) + " is larger than " +
                   size_text(firmware_disk_bytes));
   if (its == image.files().end() && wants_firmware_disk(spec) && image.files_size() >= vm_disks_max)
     return no(answer, errc::invalid_argument,
-              label_of(image) + " has " + std::to_string(vm_disks_max) +
+              image_label(image) + " has " + std::to_string(vm_disks_max) +
                   " disks, the most, and the VM's firmware needs one");
   return true;
 }

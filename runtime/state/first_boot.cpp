@@ -18,7 +18,7 @@ constexpr int keys_max = 64;
 constexpr std::size_t key_max_bytes = 16 * limits::KiB;
 constexpr std::size_t hash_max_bytes = 512;
 
-tl::unexpected<error> invalid(std::string message, std::string hint = {}) {
+tl::unexpected<error> invalid_first_boot(std::string message, std::string hint = {}) {
   return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
 }
 
@@ -49,22 +49,22 @@ tl::expected<void, error> check_first_boot(const pb::VmSpec& s) {
   if (!s.has_first_boot()) return {};
   const auto& f = s.first_boot();
   if (s.backend() == pb::BACKEND_PROCESS)
-    return invalid("a process does not boot", "leave out what is for its first boot");
+    return invalid_first_boot("a process does not boot", "leave out what is for its first boot");
   if (!f.hostname().empty() && !is_hostname(f.hostname()))
-    return invalid("host name " + quote(f.hostname()) + " is none",
-                   "DNS labels (a-z, 0-9 and '-'), with dots in between");
+    return invalid_first_boot("host name " + quote(f.hostname()) + " is none",
+                              "DNS labels (a-z, 0-9 and '-'), with dots in between");
   if (!f.user().empty() && !is_user(f.user()))
-    return invalid("user " + quote(f.user()) + " is no name that Linux takes",
-                   "1 to 32 of a-z, 0-9, '-' and '_', beginning with a letter or '_'");
+    return invalid_first_boot("user " + quote(f.user()) + " is no name that Linux takes",
+                              "1 to 32 of a-z, 0-9, '-' and '_', beginning with a letter or '_'");
   if (f.ssh_keys_size() > keys_max)
-    return invalid("too many keys, at most " + std::to_string(keys_max));
+    return invalid_first_boot("too many keys, at most " + std::to_string(keys_max));
   for (const auto& key : f.ssh_keys())
     if (key.empty() || key.size() > key_max_bytes || has_control(key))
-      return invalid("key " + quote(key) + " is not one line of at most 16 KiB");
+      return invalid_first_boot("key " + quote(key) + " is not one line of at most 16 KiB");
   const auto& hash = f.password_hash();
   const bool is_hash = hash.starts_with('$') && hash.size() <= hash_max_bytes &&
                        hash.find_first_of(": \"\\") == std::string::npos && !has_control(hash);
-  if (!hash.empty() && !is_hash) return invalid("the password's hash is none");
+  if (!hash.empty() && !is_hash) return invalid_first_boot("the password's hash is none");
   if (f.user_data().size() > spec_limits::user_data_bytes)
     return tl::unexpected(make_error(errc::too_large,
                                      "the user data has " + std::to_string(f.user_data().size()) +

@@ -55,8 +55,8 @@ node_id awaited_on(const pb::Vm& vm) noexcept {
 }
 
 /// What it takes: where its spec was changed since its start, the larger of both.
-resources needs_of(const pb::Vm& vm) noexcept {
-  auto out = state::needs_of(vm.spec());
+resources needs_of_vm(const pb::Vm& vm) noexcept {
+  auto out = needs_of(vm.spec());
   if (!vm.has_runs_as()) return out;
   out.vcpus = std::max<std::uint64_t>(out.vcpus, vm.runs_as().vcpus());
   out.memory_bytes = std::max(out.memory_bytes, vm.runs_as().memory_bytes());
@@ -65,7 +65,7 @@ resources needs_of(const pb::Vm& vm) noexcept {
 
 /// The same, of its node: one that has outgrown it goes on as it was there.
 resources needs_here(const pb::Vm& vm) noexcept {
-  if (!vm.outgrown()) return needs_of(vm);
+  if (!vm.outgrown()) return needs_of_vm(vm);
   return {vm.runs_as().vcpus(), vm.runs_as().memory_bytes(), disk_bytes_of(vm.spec())};
 }
 
@@ -79,7 +79,7 @@ std::set<std::uint32_t> ports_of(const pb::Vm& vm) {
 }
 
 template <class Count>
-void step(Count& n, int by) {
+void add_to_count(Count& n, int by) {
   if (by < 0) CHECK_GT(n, Count{0});
   n = static_cast<Count>(by < 0 ? n - 1 : n + 1);
 }
@@ -197,13 +197,13 @@ void fleet::put_vm(pb::Vm vm) {
       now->events().rbegin()->index() == index_.value())
     replaced_.vms.push_back({old, now});
   index(old.get(), now.get());
-  const bool same_needs = old && needs_of(*old) == needs_of(*now) &&
+  const bool same_needs = old && needs_of_vm(*old) == needs_of_vm(*now) &&
                           needs_here(*old) == needs_here(*now) &&
                           ports_of(*old) == ports_of(*now) && group_of(*old) == group_of(*now) &&
                           std::ranges::equal(old->spec().devices(), now->spec().devices());
   if (!same_needs) {
-    if (old) charge_tenant(old->spec().tenant(), 1, needs_of(*old), sign::minus);
-    charge_tenant(now->spec().tenant(), 1, needs_of(*now), sign::plus);
+    if (old) charge_tenant(old->spec().tenant(), 1, needs_of_vm(*old), sign::minus);
+    charge_tenant(now->spec().tenant(), 1, needs_of_vm(*now), sign::plus);
   }
 
   const bool same_place = old && seat_of(*old) == seat_of(*now) &&
@@ -256,7 +256,7 @@ void fleet::remove_vm(vm_id id) {
   sum_ -= gone.hash;
   vm_bytes_ -= gone.bytes;
   index(gone.vm.get(), nullptr);
-  charge_tenant(gone.vm->spec().tenant(), 1, needs_of(*gone.vm), sign::minus);
+  charge_tenant(gone.vm->spec().tenant(), 1, needs_of_vm(*gone.vm), sign::minus);
   remember(*gone.vm);
   charge(*gone.vm, sign::minus);
   names_.erase(vm_name_order::key_of(gone.vm));
@@ -274,7 +274,7 @@ void fleet::remember(const pb::Vm& vm) {
 
 void fleet::charge(const pb::Vm& vm, sign s) {
   const int by = static_cast<int>(s);
-  step(inventory_.sums.vms[phase_of(vm)], by);
+  add_to_count(inventory_.sums.vms[phase_of(vm)], by);
   for (const auto node : copies_beside_seat(vm))
     charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
   if (const auto target = awaited_on(vm)) {
@@ -328,7 +328,7 @@ void fleet::charge_node(node_id where, const resources& needs, sign s, const pb:
     now.allocated -= needs;
     if (is_in_sums(*n)) inventory_.sums.allocated -= needs;
   }
-  if (seated != nullptr) step(now.vms[phase_of(*seated)], static_cast<int>(s));
+  if (seated != nullptr) add_to_count(now.vms[phase_of(*seated)], static_cast<int>(s));
   replace_usage(*n, std::move(now));
 }
 
@@ -339,7 +339,7 @@ void fleet::charge_group(const pb::Vm& vm, node_id where, sign s) {
   for (const auto& device : vm.spec().devices()) groups.push_back(device_name(device));
   for (const auto& group : groups) {
     group_usage now{group, where, inventory_.group_count(group, where)};
-    step(now.vms, static_cast<int>(s));
+    add_to_count(now.vms, static_cast<int>(s));
     if (now.vms == 0)
       inventory_.groups.erase(group_probe{group, where});
     else
@@ -355,14 +355,15 @@ void fleet::replace_usage(const node_usage& old, node_usage now) {
 
 void fleet::count_node(const node_usage& n, sign s) {
   const auto state = n.facts->state();
-  step(inventory_.sums.nodes_by_state[static_cast<std::size_t>(state)], static_cast<int>(s));
+  add_to_count(inventory_.sums.nodes_by_state[static_cast<std::size_t>(state)],
+               static_cast<int>(s));
   if (is_in_sums(n) && s == sign::plus) inventory_.sums.allocated += n.allocated;
   if (is_in_sums(n) && s == sign::minus) inventory_.sums.allocated -= n.allocated;
   if (state == pb::NODE_LEFT) return;
-  if (n.facts->removed()) return step(inventory_.sums.nodes_leaving, static_cast<int>(s));
-  step(inventory_.sums.nodes, static_cast<int>(s));
+  if (n.facts->removed()) return add_to_count(inventory_.sums.nodes_leaving, static_cast<int>(s));
+  add_to_count(inventory_.sums.nodes, static_cast<int>(s));
   if (!is_healthy(*n.facts)) return;
-  step(inventory_.sums.nodes_healthy, static_cast<int>(s));
+  add_to_count(inventory_.sums.nodes_healthy, static_cast<int>(s));
   if (s == sign::plus)
     inventory_.sums.capacity += n.capacity;
   else

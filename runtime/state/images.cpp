@@ -62,10 +62,12 @@ std::string disk_name(const at_work& w, const pb::Image& image, const pb::ImageF
 
 constexpr std::array<std::string_view, 2> formats{"raw", "qcow2"};
 
-const char* kind_of(const pb::Image& image) { return image.has_source() ? "snapshot " : "image "; }
-std::string label(const pb::Image& image) { return kind_of(image) + quote(image.name()); }
+const char* image_kind(const pb::Image& image) {
+  return image.has_source() ? "snapshot " : "image ";
+}
+std::string label(const pb::Image& image) { return image_kind(image) + quote(image.name()); }
 
-void refuse_unknown(std::string_view name, pb::Answer& answer) {
+void refuse_unknown_image(std::string_view name, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
 }
 
@@ -286,7 +288,7 @@ pb::Image image_commands::without_shared_files(const pb::Image& image) const {
 
 void image_commands::remove(const std::string& name, pb::Answer& answer) {
   const auto* old = seen(tables, name, tables.of_asker);
-  if (old == nullptr) return refuse_unknown(name, answer);
+  if (old == nullptr) return refuse_unknown_image(name, answer);
   if (!is_in_no_drive(*this, *old, answer)) return;
   const bool own_copies = level() >= own_copies_level;
   const auto going = own_copies ? without_shared_files(*old) : *old;
@@ -406,7 +408,7 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   const auto* image = seen(tables, request.image(), tables.of_asker);
   if (image == nullptr && level() >= named_with_vm_level)
     image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
-  if (image == nullptr) return refuse_unknown(request.image(), answer);
+  if (image == nullptr) return refuse_unknown_image(request.image(), answer);
   if (!may_restore(*vm, *image, answer) || !may_go_back_to(*this, *vm, *image, answer)) return;
   pb::Vm next = *vm;
   next.clear_keys_index();  // its variables are those of then
@@ -437,9 +439,10 @@ void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& ans
   ask_for_removals(vms_and_nodes, lists);
 }
 
-void show(const machine::tables& t, const std::string& name, const rights& asker, pb::Answer& out) {
+void show_image(const machine::tables& t, const std::string& name, const rights& asker,
+                pb::Answer& out) {
   const auto* image = seen(t, name, asker);
-  if (image == nullptr) return refuse_unknown(name, out);
+  if (image == nullptr) return refuse_unknown_image(name, out);
   *out.mutable_images()->add_items() = shown(t, *image, asker);
 }
 
@@ -454,7 +457,7 @@ bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, 
     return false;
   };
   if (image == nullptr) {
-    refuse_unknown(spec.image(), answer);
+    refuse_unknown_image(spec.image(), answer);
     return false;
   }
   if (coming != nullptr && (coming->files().empty() || coming->files_size() > vm_disks_max))
@@ -588,7 +591,7 @@ const noun& image_noun() {
                     needs::its_operator, run<&c::snapshot_restore, &image_commands::restore>}},
       .queries = {{.field = q::kImageShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::image_show, show>},
+                   .answer = reply_as_seen<&q::image_show, show_image>},
                   {.field = q::kImageListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,

@@ -140,7 +140,8 @@ void share_out(const fleet& all, pb::NamedDisk& disk) {
 }
 
 /// The file there is not what it was taken for: another copy counts.
-void take_out(const at_work& w, const pb::NamedDisk& old, std::uint64_t node, pb::Answer& answer) {
+void take_out_of_disk(const at_work& w, const pb::NamedDisk& old, std::uint64_t node,
+                      pb::Answer& answer) {
   const auto& known = old.disk().copies();
   if (old.doubted() || !is_good_on(known, node_id{node}) ||
       std::none_of(known.begin(), known.end(),
@@ -243,7 +244,7 @@ void change_loose_copy(const at_work& w, const pb::CopiesChange& change, pb::Ans
   if (old == nullptr || (!is_current && !planted(copies_bug::resting_any_generation)) ||
       (change.what() != pb::CopiesChange::IN_SYNC && !gives_up))
     return refuse(answer, errc::conflict, "its copies have changed meanwhile");
-  if (gives_up) return take_out(w, *old, change.node(), answer);
+  if (gives_up) return take_out_of_disk(w, *old, change.node(), answer);
   const auto& known = old->disk().copies();
   const auto* from = copy_on(known, node_id{change.node()});
   if (from == nullptr || !is_good(*from) || copy_on(known, node_id{change.copy()}) == nullptr)

@@ -53,7 +53,7 @@ void reset(applied_result& r) {
 
 /// The texts of an answer that is remembered. They are no part of the state, so that a member with
 /// another program may have other ones.
-std::string words_of(const pb::Answer& answer) {
+std::string answer_text(const pb::Answer& answer) {
   pb::Answer words;
   words.set_message(bounded(answer.message(), limits::remembered_text_max_bytes));
   words.set_hint(bounded(answer.hint(), limits::remembered_text_max_bytes));
@@ -142,7 +142,7 @@ void machine::tables::execute_once(std::string_view client, std::uint64_t seq, s
                           asker);
       else
         sessions.remember(client, seq, applied.value(), without_words(answer), command,
-                          words_of(answer), asker);
+                          answer_text(answer), asker);
       return;
     case session_table::verdict::repeated:
       CHECK(answer.ParseFromString(*known.answer));

@@ -79,7 +79,7 @@ struct typed_command {
   std::string_view tenant = {};
 };
 
-std::string_view words_of(pb::VmActionKind action) {
+std::string_view action_text(pb::VmActionKind action) {
   if (action == pb::VM_START) return "`vm start`";
   if (action == pb::VM_STOP) return "`vm stop`";
   if (action == pb::VM_RESTART) return "`vm restart`";
@@ -89,7 +89,7 @@ std::string_view words_of(pb::VmActionKind action) {
 }
 
 typed_command of_a_tenant(const pb::Command& c) {
-  if (c.has_vm_action()) return {words_of(c.vm_action().action()), c.vm_action().tenant()};
+  if (c.has_vm_action()) return {action_text(c.vm_action().action()), c.vm_action().tenant()};
   if (c.has_vm_move()) return {"`vm move`", c.vm_move().tenant()};
   if (c.has_disk_create()) return {"`disk create`", c.disk_create().tenant()};
   if (c.has_disk_attach()) return {"`disk attach`", c.disk_attach().tenant()};
@@ -103,7 +103,7 @@ typed_command of_a_tenant(const pb::Command& c) {
   return {"this command", everywhere};
 }
 
-std::string_view words_of(const pb::Command& c) {
+std::string_view action_text(const pb::Command& c) {
   if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
   if (c.has_node_drain()) return "`node drain`";
   if (c.has_disk_remove()) return "`disk delete ID`";
@@ -199,11 +199,11 @@ void its_operator(const tables& /*t*/, const pb::Command& c, judge& j) {
 }
 
 void operator_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
-  j.takes(pb::ROLE_OPERATOR, everywhere, words_of(c));
+  j.takes(pb::ROLE_OPERATOR, everywhere, action_text(c));
 }
 
 void admin_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
-  j.takes(pb::ROLE_ADMIN, everywhere, words_of(c));
+  j.takes(pb::ROLE_ADMIN, everywhere, action_text(c));
 }
 
 void vm_create(const tables& t, const pb::Command& c, judge& j) {

@@ -49,7 +49,7 @@ std::optional<pb::Network> find(const machine::tables& t, std::string_view name)
   return name == default_network ? std::optional(usual_network()) : std::nullopt;
 }
 
-void refuse_unknown(std::string_view name, pb::Answer& answer) {
+void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
   refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
 }
 
@@ -58,7 +58,7 @@ std::uint64_t used_of(const fleet& all, const pb::Network& network) {
                                   : all.by<address_book>().addresses(network.name()).size();
 }
 
-pb::Network with_use(const fleet& all, const pb::Network& network) {
+pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
   pb::Network out = network;
   out.set_addresses_used(used_of(all, network));
   if (const auto plan = address_plan::of(network))
@@ -95,7 +95,7 @@ bool is_link_name(std::string_view name) {
                              [](char c) { return c > ' ' && c < 0x7F && c != '/' && c != '"'; });
 }
 
-bool is_well_formed(const at_work& w, const pb::Network& n, pb::Answer& answer) {
+bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer) {
   const auto no = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
@@ -162,10 +162,10 @@ bool is_apart(const machine::tables& t, const pb::Network& n, pb::Answer& answer
 
 // ---------------------------------------------------------------- commands
 
-void put(const at_work& w, pb::Network network, pb::Answer& answer) {
+void store_network(const at_work& w, pb::Network network, pb::Answer& answer) {
   network.clear_addresses_used();
   network.clear_addresses_free();
-  *answer.mutable_networks()->add_items() = with_use(w.vms_and_nodes, network);
+  *answer.mutable_networks()->add_items() = network_with_usage(w.vms_and_nodes, network);
   std::get<network_table>(w.tables.all).put(std::move(network));
 }
 
@@ -190,10 +190,10 @@ bool take_vlan(pb::Network& n, pb::Answer& answer) {
   return true;
 }
 
-void create(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
+void create_network(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
   pb::Network wanted = asked;
   if (w.level() >= vlan_level && !take_vlan(wanted, answer)) return;
-  if (!is_well_formed(w, wanted, answer)) return;
+  if (!is_valid_network(w, wanted, answer)) return;
   if (find(w.tables, wanted.name()))
     return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
                   "`network set " + wanted.name() + "` changes it");
@@ -204,13 +204,13 @@ void create(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
     return;
   pb::Network network = wanted;
   network.set_created_ms(w.time_ms);
-  put(w, std::move(network), answer);
+  store_network(w, std::move(network), answer);
 }
 
-void set(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
+void set_network(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
   const auto& wanted = change.network();
   const auto old = find(w.tables, wanted.name());
-  if (!old) return refuse_unknown(wanted.name(), answer);
+  if (!old) return refuse_unknown_network(wanted.name(), answer);
   pb::Network now = *old;
   for (const auto field : change.fields()) switch (field) {
       case pb::Network::kSubnetFieldNumber:
@@ -235,7 +235,7 @@ void set(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
                                "that cannot be changed of a network"),
                       "create another one");
     }
-  if (!is_well_formed(w, now, answer)) return;
+  if (!is_valid_network(w, now, answer)) return;
   if (const auto used = used_of(w.vms_and_nodes, *old); used != 0 && now.subnet() != old->subnet())
     return refuse(answer, errc::invalid_state,
                   network_label(now.name()) + " has " + std::to_string(used) +
@@ -243,12 +243,12 @@ void set(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
                                " addresses in use: its subnet stays"),
                   "VMs keep their addresses until they are deleted; create another network");
   if (!is_apart(w.tables, now, answer) || !w.tables.has_room(now.ByteSizeLong(), answer)) return;
-  put(w, std::move(now), answer);
+  store_network(w, std::move(now), answer);
 }
 
-void remove(const at_work& w, const std::string& name, pb::Answer& answer) {
+void delete_network(const at_work& w, const std::string& name, pb::Answer& answer) {
   const auto old = find(w.tables, name);
-  if (!old) return refuse_unknown(name, answer);
+  if (!old) return refuse_unknown_network(name, answer);
   if (name == default_network)
     return refuse(answer, errc::invalid_state, "the default network is always there",
                   "`network set default` changes it");
@@ -261,11 +261,12 @@ void remove(const at_work& w, const std::string& name, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-void show(const machine::tables& t, const std::string& name, const rights& asker, pb::Answer& out) {
+void show_network(const machine::tables& t, const std::string& name, const rights& asker,
+                  pb::Answer& out) {
   auto network = find(t, name);
   if (network) network = as_seen(asker, *network);
-  if (!network) return refuse_unknown(name, out);
-  *out.mutable_networks()->add_items() = with_use(t.vms_and_nodes, *network);
+  if (!network) return refuse_unknown_network(name, out);
+  *out.mutable_networks()->add_items() = network_with_usage(t.vms_and_nodes, *network);
 }
 
 std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
@@ -273,7 +274,7 @@ std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
   network_table shown;
   all_networks(t).items().for_each([&](const network_table::item& i) {
     if (const auto seen = as_seen(options.of_asker, *i.message))
-      shown.put(with_use(t.vms_and_nodes, *seen));
+      shown.put(network_with_usage(t.vms_and_nodes, *seen));
   });
   return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
       pb::Answer::kNetworksFieldNumber, shown, query.network_list().limit(),
@@ -340,7 +341,7 @@ bool nic_maker::add(const pb::NicSpec& wanted) {
   auto network = bridge_itself(wanted.network());
   if (!network) network = find(tables, wanted.network());
   if (!network) {
-    refuse_unknown(wanted.network(), answer_);
+    refuse_unknown_network(wanted.network(), answer_);
     return false;
   }
   const auto& name = network->name();
@@ -603,14 +604,14 @@ const noun& network_noun() {
   using q = pb::Query;
   static const noun all{
       .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, room::asked,
-                    needs::admin_of_all, run<&c::network_create, create>},
+                    needs::admin_of_all, run<&c::network_create, create_network>},
                    {c::kNetworkSetFieldNumber, 1, proposer::client, room::asked,
-                    needs::admin_of_all, run<&c::network_set, set>},
+                    needs::admin_of_all, run<&c::network_set, set_network>},
                    {c::kNetworkDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::admin_of_all, run<&c::network_delete, remove>}},
+                    needs::admin_of_all, run<&c::network_delete, delete_network>}},
       .queries = {{.field = q::kNetworkShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::network_show, show>},
+                   .answer = reply_as_seen<&q::network_show, show_network>},
                   {.field = q::kNetworkListFieldNumber, .needs = needs::any_role, .list = list}}};
   return all;
 }

@@ -95,7 +95,7 @@ void leave(pb::Node& node) {
 }
 
 /// Its sentences come when the answer leaves (machine.cpp).
-void show(const node_usage& n, pb::Answer& answer) {
+void show_node(const node_usage& n, pb::Answer& answer) {
   write_node(n, *answer.mutable_nodes()->add_nodes());
 }
 
@@ -186,7 +186,7 @@ void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
   const bool same_disk = old && old->disk() == now.disk();
   vms_and_nodes.put_node(std::move(now));
   if (same_disk && level() >= give_back_level) give_back_vms(id);
-  show(*vms_and_nodes.inventory().find(id), answer);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 /// It stood still there while the node was away, and nothing has happened to it since.
@@ -328,7 +328,7 @@ void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {
     if (now.removed()) leave(now);
     vms_and_nodes.put_node(std::move(now));
   }
-  show(*vms_and_nodes.inventory().find(id), answer);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
@@ -343,7 +343,7 @@ void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
     if (is_healthy(now)) now.set_state(state_while_there(now));
     vms_and_nodes.put_node(std::move(now));
   }
-  show(*vms_and_nodes.inventory().find(id), answer);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 /// Word of a former life of the node, or of one that is down, is old.
@@ -363,7 +363,7 @@ void node_commands::disk(const pb::NodeDisk& disk, pb::Answer& answer) {
     now.set_state(state_while_there(now));
     vms_and_nodes.put_node(std::move(now));
   }
-  show(*vms_and_nodes.inventory().find(id), answer);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 /// A node that stops for a moment wants its VMs to outlive that. Until it registers as its next
@@ -386,7 +386,7 @@ void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
   now.set_state(pb::NODE_CORDONED);  // until it is back nothing new is placed there
   vms_and_nodes.put_node(std::move(now));
   evacuate(*this, id, lease.evacuate());
-  show(*vms_and_nodes.inventory().find(id), answer);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
 }
 
 /// A removed node that holds no lease has left with the change itself. One that may hold a lease is
@@ -436,8 +436,8 @@ void node_commands::learn_address(const pb::ConfChange& change) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::NodeRef& q, const rights& asker,
-              pb::Answer& out) {
+void query_node(const machine::tables& t, const pb::NodeRef& q, const rights& asker,
+                pb::Answer& out) {
   const auto* n = t.vms_and_nodes.inventory().find(node_id{q.id()});
   if (n == nullptr)
     return refuse(out, errc::not_found, "there is no node " + std::to_string(q.id()),
@@ -485,7 +485,7 @@ class node_listing final : public pieces {
   bool add(const node_usage& n) {
     if (!satisfies(n.facts->labels(), q_.labels())) return true;
     if (q_.names() && !is_own_node_name(n.id.value(), n.facts->name())) return true;
-    show(n);
+    show_node(n);
     const auto bytes = shown_.ByteSizeLong();
     if (!has_room(bytes)) {
       out().add_varint(pb::NodeItems::kTruncatedFieldNumber, 1);
@@ -497,7 +497,7 @@ class node_listing final : public pieces {
     return true;
   }
 
-  void show(const node_usage& n) {
+  void show_node(const node_usage& n) {
     if (q_.names()) {
       shown_.set_id(n.id.value());
       shown_.set_name(n.facts->name());
@@ -601,7 +601,7 @@ const noun& node_noun() {
                     run<&c::node_lease, &node_commands::lease>}},
       .queries = {{.field = q::kNodeShowFieldNumber,
                    .needs = needs::any_role_or_itself,
-                   .answer = reply_as_seen<&q::node_show, show_one>},
+                   .answer = reply_as_seen<&q::node_show, query_node>},
                   {.field = q::kNodeListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,

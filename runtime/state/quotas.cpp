@@ -19,7 +19,7 @@ constexpr std::size_t quotas_max = 10'000;
 
 const quota_table& quotas(const machine::tables& t) { return std::get<quota_table>(t.all); }
 
-struct amount {
+struct quota_amount {
   const char* what;  // as a person says it
   bool has;          // it is limited
   std::uint64_t limit;
@@ -28,7 +28,7 @@ struct amount {
   bool bytes;
 };
 
-std::string text_of(const amount& a, std::uint64_t n) {
+std::string text_of(const quota_amount& a, std::uint64_t n) {
   return a.bytes ? size_text(n) : std::to_string(n);
 }
 
@@ -39,14 +39,15 @@ bool admits(const at_work& w, const demand& more, pb::Answer& answer) {
   const tenant_use use = known == nullptr ? tenant_use{} : *known;
   const resources& needs = more.takes;
   const std::array all{
-      amount{"VMs", quota->has_vms(), quota->vms(), use.vms, more.vms, false},
-      amount{"vcpus", quota->has_vcpus(), quota->vcpus(), use.takes.vcpus, needs.vcpus, false},
-      amount{"memory", quota->has_memory_bytes(), quota->memory_bytes(), use.takes.memory_bytes,
-             needs.memory_bytes, true},
-      amount{"disk", quota->has_disk_bytes(), quota->disk_bytes(), use.takes.disk_bytes,
-             needs.disk_bytes, true}};
+      quota_amount{"VMs", quota->has_vms(), quota->vms(), use.vms, more.vms, false},
+      quota_amount{"vcpus", quota->has_vcpus(), quota->vcpus(), use.takes.vcpus, needs.vcpus,
+                   false},
+      quota_amount{"memory", quota->has_memory_bytes(), quota->memory_bytes(),
+                   use.takes.memory_bytes, needs.memory_bytes, true},
+      quota_amount{"disk", quota->has_disk_bytes(), quota->disk_bytes(), use.takes.disk_bytes,
+                   needs.disk_bytes, true}};
   const auto over = std::ranges::find_if(
-      all, [](const amount& a) { return a.has && a.more != 0 && a.used + a.more > a.limit; });
+      all, [](const quota_amount& a) { return a.has && a.more != 0 && a.used + a.more > a.limit; });
   if (over == all.end()) return true;
   refuse(answer, errc::quota_exceeded,
          "tenant " + quote(more.tenant) + " may have " + text_of(*over, over->limit) + " " +
@@ -59,7 +60,7 @@ bool admits(const at_work& w, const demand& more, pb::Answer& answer) {
   return false;
 }
 
-void set(const at_work& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
+void set_quota(const at_work& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
   const auto& tenant = wanted.quota().tenant();
   if (!is_dns_label(tenant))
     return refuse(answer, errc::invalid_argument, "tenant " + quote(tenant) + name_rule);
@@ -79,7 +80,7 @@ void set(const at_work& w, const pb::QuotaSet& wanted, pb::Answer& answer) {
   answer.mutable_done();
 }
 
-void remove(const at_work& w, const std::string& tenant, pb::Answer& answer) {
+void delete_quota(const at_work& w, const std::string& tenant, pb::Answer& answer) {
   if (!std::get<quota_table>(w.tables.all).erase(tenant))
     return refuse(answer, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "see `quota list`");
@@ -87,7 +88,7 @@ void remove(const at_work& w, const std::string& tenant, pb::Answer& answer) {
 }
 
 /// With what the tenant's VMs take.
-pb::Quota with_use(const tenant_tree& tenants, const pb::Quota& quota) {
+pb::Quota quota_with_usage(const tenant_tree& tenants, const pb::Quota& quota) {
   pb::Quota out = quota;
   const auto* use = tenants.find(std::string_view{quota.tenant()});
   auto& used = *out.mutable_used();
@@ -96,13 +97,13 @@ pb::Quota with_use(const tenant_tree& tenants, const pb::Quota& quota) {
   return out;
 }
 
-void show(const machine::tables& t, const std::string& tenant, const rights& asker,
-          pb::Answer& out) {
+void show_quota(const machine::tables& t, const std::string& tenant, const rights& asker,
+                pb::Answer& out) {
   const auto* quota = quotas(t).find(tenant);
   if (quota == nullptr || !asker.sees(tenant))
     return refuse(out, errc::not_found, "tenant " + quote(tenant) + " has no quota",
                   "`quota set " + tenant + " --vms 50` gives it one");
-  *out.mutable_quotas()->add_items() = with_use(t.vms_and_nodes.tenants(), *quota);
+  *out.mutable_quotas()->add_items() = quota_with_usage(t.vms_and_nodes.tenants(), *quota);
 }
 
 }  // namespace
@@ -112,12 +113,12 @@ const noun& quota_noun() {
   using q = pb::Query;
   static const noun quotas_and_use{
       .commands = {{c::kQuotaSetFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::admin_of_all, run<&c::quota_set, set>},
+                    needs::admin_of_all, run<&c::quota_set, set_quota>},
                    {c::kQuotaDeleteFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::admin_of_all, run<&c::quota_delete, remove>}},
+                    needs::admin_of_all, run<&c::quota_delete, delete_quota>}},
       .queries = {{.field = q::kQuotaShowFieldNumber,
                    .needs = needs::any_role,
-                   .answer = reply_as_seen<&q::quota_show, show>},
+                   .answer = reply_as_seen<&q::quota_show, show_quota>},
                   {.field = q::kQuotaListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
@@ -128,7 +129,7 @@ const noun& quota_noun() {
                          [tenants = t.vms_and_nodes.tenants(),
                           asker = options.of_asker](const auto& i) {
                            if (!asker.sees(i.message->tenant())) return std::string{};
-                           return with_use(tenants, *i.message).SerializeAsString();
+                           return quota_with_usage(tenants, *i.message).SerializeAsString();
                          });
                    }}},
       .admits = admits};

@@ -25,11 +25,12 @@ constexpr std::string_view tcp = "tcp";
 constexpr std::string_view udp = "udp";
 constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
 
-const rule_table& rules(const machine::tables& t) { return std::get<rule_table>(t.all); }
+const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
 
 std::string rule_label(std::string_view name) { return "rule " + quote(name); }
 
-bool is_known(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted, const pb::Vm& vm) {
+bool has_labels(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted,
+                const pb::Vm& vm) {
   return std::ranges::all_of(wanted, [&](const pb::LabelMatch& w) {
     return std::ranges::any_of(vm.spec().labels(), [&](const pb::Label& l) {
       return l.key() == w.key() && l.value() == w.value();
@@ -37,7 +38,7 @@ bool is_known(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted, 
   });
 }
 
-bool is_well_formed(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
+bool is_valid_rule(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
   const auto no = [&](std::string message, std::string hint = {}) {
     refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
     return false;
@@ -71,12 +72,12 @@ bool is_well_formed(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
   return true;
 }
 
-void create(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
+void create_rule(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
   pb::Rule rule = wanted;
   rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
   if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
   if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
-  if (!is_well_formed(w, rule, answer)) return;
+  if (!is_valid_rule(w, rule, answer)) return;
   auto& table = std::get<rule_table>(w.tables.all);
   if (table.find(rule.name()) != nullptr)
     return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
@@ -91,7 +92,7 @@ void create(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
 }
 
 void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) {
-  const auto* rule = rules(w.tables).find(name);
+  const auto* rule = rules_in(w.tables).find(name);
   if (rule == nullptr || !w.tables.of_asker.sees(rule->to_tenant()))
     return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
   note_deletion(w);
@@ -123,7 +124,7 @@ class reach {
                      (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
     const pb::Rule* opens = nullptr;
     const pb::Rule* shuts = nullptr;
-    rules(t_).items().for_each([&](const rule_table::item& i) {
+    rules_in(t_).items().for_each([&](const rule_table::item& i) {
       const auto& rule = *i.message;
       if (!is_target(rule, to, *theirs) || !is_about(rule, protocol, q_.port())) return;
       const auto range = parse_subnet(rule.from_addresses());
@@ -202,7 +203,7 @@ class reach {
   pb::TextLines& lines_;
 };
 
-void explain(const machine::tables& t, const pb::VmReach& q, pb::Answer& out) {
+void explain_reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto from = t.vms_and_nodes.vm(tenant, q.name());
   if (!from) return no_such_vm(out, tenant, q.name());
@@ -216,12 +217,12 @@ void explain(const machine::tables& t, const pb::VmReach& q, pb::Answer& out) {
 
 bool is_target(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
   return vm.spec().tenant() == rule.to_tenant() &&
-         (rule.network().empty() || rule.network() == nic.network()) && is_known(rule.to(), vm);
+         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.to(), vm);
 }
 
 bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
   return rule.from_addresses().empty() && vm.spec().tenant() == rule.from_tenant() &&
-         (rule.network().empty() || rule.network() == nic.network()) && is_known(rule.from(), vm);
+         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.from(), vm);
 }
 
 bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
@@ -236,18 +237,18 @@ const noun& rule_noun() {
   using q = pb::Query;
   static const noun all{
       .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, room::asked,
-                    needs::its_operator, run<&c::rule_create, create>},
+                    needs::its_operator, run<&c::rule_create, create_rule>},
                    {c::kRuleDeleteFieldNumber, 1, proposer::client, room::not_needed,
                     needs::rule_delete, run<&c::rule_delete, remove_rule>}},
       .queries = {{.field = q::kVmReachFieldNumber,
                    .needs = needs::sees_vm,
-                   .answer = reply<&q::vm_reach, explain>},
+                   .answer = reply<&q::vm_reach, explain_reach>},
                   {.field = q::kRuleListFieldNumber,
                    .needs = needs::any_role,
                    .list = [](const machine::tables& t, const q& query,
                               const list_options& options) -> std::unique_ptr<listing> {
                      return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
-                         pb::Answer::kRulesFieldNumber, rules(t), query.rule_list().limit(),
+                         pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
                          query.rule_list().after(), [asker = options.of_asker](const auto& i) {
                            return asker.sees(i.message->to_tenant())
                                       ? i.message->SerializeAsString()

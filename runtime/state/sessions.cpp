@@ -19,7 +19,7 @@ std::string_view as_bytes(const std::uint64_t& n) noexcept {
   return {reinterpret_cast<const char*>(&n), sizeof n};
 }
 
-std::uint64_t name_of(std::string_view client) {
+std::uint64_t client_key(std::string_view client) {
   return hash_of(object_kind::session, 0, client).low;
 }
 
@@ -107,7 +107,7 @@ session_table::looked_up session_table::look_up(std::string_view client, std::ui
                                                 std::uint64_t command, std::uint64_t who) const {
   const session* s = clients_.find(client);
   if (s == nullptr) {
-    const auto* former = former_.empty() ? nullptr : former_.find(name_of(client));
+    const auto* former = former_.empty() ? nullptr : former_.find(client_key(client));
     if (former == nullptr || seq > former->seq) return {};
     return {verdict::forgotten, nullptr, nullptr, former->seq};
   }
@@ -131,7 +131,7 @@ void session_table::remember(std::string_view client, std::uint64_t seq, std::ui
     clients_by_age_.erase(known->last_index);
   } else {
     now.client = std::make_shared<const std::string>(client);
-    if (const auto* former = former_.empty() ? nullptr : former_.find(name_of(client))) {
+    if (const auto* former = former_.empty() ? nullptr : former_.find(client_key(client))) {
       now.floor = former->seq;
       forget_former(former->name);
     }
@@ -222,7 +222,7 @@ void session_table::forget_oldest_client(bool keep_seq) {
   CHECK(clients_.erase(std::string_view{*client}, &s));
   sum_ -= hash(s);
   if (!keep_seq) return;
-  const former_client c{name_of(*client), std::max(s.floor, gone.empty() ? 0 : gone.back().seq),
+  const former_client c{client_key(*client), std::max(s.floor, gone.empty() ? 0 : gone.back().seq),
                         s.last_index};
   if (former_.find(c.name) != nullptr) forget_former(c.name);  // two names with one hash
   sum_ += hash(c);

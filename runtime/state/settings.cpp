@@ -57,7 +57,7 @@ void lengthen_leases(const at_work& w) {
   }
 }
 
-void set(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
+void set_settings(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
   const auto voters = wanted.voters();
   if (wanted.has_voters() && (voters % 2 == 0 || voters > limits::voters_max))
     return refuse(
@@ -114,7 +114,7 @@ const noun& settings_noun() {
   using c = pb::Command;
   static const noun settings{
       .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, room::not_needed,
-                    needs::admin_of_all, run<&c::cluster_set, set>}}};
+                    needs::admin_of_all, run<&c::cluster_set, set_settings>}}};
   return settings;
 }
 

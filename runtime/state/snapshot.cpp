@@ -29,7 +29,7 @@ constexpr std::uint32_t format_version = 1;
 constexpr std::size_t piece_bytes = 64 * 1024;
 constexpr std::size_t record_max_bytes = limits::frame_max_bytes;  // none of ours comes near it
 
-void to_proto(const conf_state& c, pb::ConfState& out) {
+void conf_to_proto(const conf_state& c, pb::ConfState& out) {
   for (const node_id n : c.voters) out.add_voters(n.value());
   for (const node_id n : c.outgoing) out.add_outgoing(n.value());
   for (const node_id n : c.learners) out.add_learners(n.value());
@@ -38,7 +38,7 @@ void to_proto(const conf_state& c, pb::ConfState& out) {
   for (const node_id n : c.witnesses) out.add_witnesses(n.value());
 }
 
-conf_state from_proto(const pb::ConfState& c) {
+conf_state conf_from_proto(const pb::ConfState& c) {
   conf_state out;
   for (const auto n : c.voters()) out.voters.emplace_back(n);
   for (const auto n : c.outgoing()) out.outgoing.emplace_back(n);
@@ -63,7 +63,7 @@ pb::SnapshotRecord header_of(const snapshot_view::parts& p, const snapshot_conte
   h.set_next_vm_id(p.next_vm_id);
   h.set_round_robin(fleet_of(p).inventory.round_robin.value());
   h.set_cluster_id(context.cluster.value());
-  to_proto(context.conf, *h.mutable_conf());
+  conf_to_proto(context.conf, *h.mutable_conf());
   h.set_inventory_version(fleet_of(p).inventory.version.value());
   h.set_summary_version(fleet_of(p).inventory.summary_version.value());
   h.set_level(fleet_of(p).inventory.level);
@@ -244,7 +244,7 @@ tl::expected<snapshot_context, error> machine::load(std::span<const std::byte> b
                                         node_id{header.round_robin()});
   if (to_hex(fresh->digest()) != header.digest()) return damaged("its digest does not match");
   t_ = std::move(fresh);
-  return snapshot_context{cluster_id{header.cluster_id()}, from_proto(header.conf())};
+  return snapshot_context{cluster_id{header.cluster_id()}, conf_from_proto(header.conf())};
 }
 
 }  // namespace blixard::state

@@ -46,7 +46,7 @@ checked check_sizes(const pb::VmSpec& s) {
   return {};
 }
 
-checked check_labels(const pb::VmSpec& s) {
+checked check_spec_labels(const pb::VmSpec& s) {
   if (s.labels_size() > spec_limits::labels) return invalid("too many labels, at most 64");
   for (const auto& l : s.labels())
     if (l.key().empty() || l.key().size() + l.value().size() > spec_limits::label_bytes)
@@ -154,7 +154,7 @@ checked check_times(const pb::VmSpec& s) {
 }
 
 /// A process writes into its folder, and an image is the user's own file: both are on one node.
-bool can_be_copied(const pb::VmSpec& s) noexcept {
+bool spec_allows_copies(const pb::VmSpec& s) noexcept {
   return s.backend() != pb::BACKEND_PROCESS && s.qemu().disk_image().empty();
 }
 
@@ -172,7 +172,7 @@ checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
   if (s.disk_bytes() == 0 && s.image().empty() &&
       !(level >= firmware_level && wants_firmware_disk(s)))
     return invalid("there is no disk to be copied", "give --disk SIZE, or leave --copies out");
-  if (can_be_copied(s)) return {};
+  if (spec_allows_copies(s)) return {};
   return invalid(s.backend() == pb::BACKEND_PROCESS
                      ? "what a process writes is on its node alone"
                      : "a disk image of your own is on its node alone",
@@ -221,7 +221,9 @@ checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
 
 }  // namespace
 
-std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept { return can_be_copied(spec) ? 2 : 1; }
+std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept {
+  return spec_allows_copies(spec) ? 2 : 1;
+}
 
 void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
   s.set_tenant(std::string{tenant_or_default(s.tenant())});
@@ -258,7 +260,7 @@ tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {
   if (s.desired() != pb::DESIRED_RUNNING && s.desired() != pb::DESIRED_STOPPED)
     return invalid("a VM is created running or stopped");
   return check_sizes(s)
-      .and_then([&] { return check_labels(s); })
+      .and_then([&] { return check_spec_labels(s); })
       .and_then([&] { return check_backend(s); })
       .and_then([&] { return check_placement(s.placement()); })
       .and_then([&] { return check_newer_rules(s, level); });

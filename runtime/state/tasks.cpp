@@ -93,7 +93,7 @@ void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
   progress.set_total(said_of_it.total());
 }
 
-void begin_job(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
+void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
   const auto& wanted = request.task();
   const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
   if (!is_job && wanted.kind() != pb::Task::IMPORT)
@@ -123,7 +123,7 @@ void begin_job(const at_work& w, const pb::TaskBegin& request, pb::Answer& answe
 }
 
 /// Of a task that has ended it is old news, and no failure of its node.
-void hear_of_job(const at_work& w, const pb::TaskSay& news, pb::Answer& answer) {
+void update_job_task(const at_work& w, const pb::TaskSay& news, pb::Answer& answer) {
   answer.mutable_done();
   const auto* known = task_rows(w).find(task_key(news.id()));
   if (known == nullptr) return;
@@ -272,9 +272,9 @@ const noun& task_noun() {
   using q = pb::Query;
   static const noun all{
       .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, room::not_needed,
-                    needs_to_begin, run<&c::task_begin, begin_job>},
+                    needs_to_begin, run<&c::task_begin, begin_job_task>},
                    {c::kTaskSayFieldNumber, tasks_level, proposer::node, room::not_needed,
-                    needs::a_node, run<&c::task_say, hear_of_job>},
+                    needs::a_node, run<&c::task_say, update_job_task>},
                    {c::kTaskCancelFieldNumber, tasks_level, proposer::client, room::not_needed,
                     needs_to_cancel, cancel_task}},
       .queries = {{.field = q::kTaskListFieldNumber, .needs = needs::any_role, .list = list_tasks},

@@ -1,6 +1,9 @@
 // What refusals are made of: the names and amounts of runtime/words.
 #pragma once
 
+#include <string>
+
+#include "messages/cluster.pb.h"
 #include "runtime/words/text.hpp"
 
 namespace blixard::state {
@@ -11,5 +14,7 @@ using words::node_state_name;
 using words::phase_name;
 using words::quote;
 using words::size_text;
+
+inline std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 
 }  // namespace blixard::state

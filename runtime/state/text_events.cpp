@@ -11,12 +11,12 @@ namespace blixard::state {
 namespace {
 
 /// Where a new chapter begins.
-bool is_turn(std::string_view text) noexcept {
+bool is_turn_text(std::string_view text) noexcept {
   return text.starts_with("told to ") || text.starts_with("placed on ") || text == "created";
 }
 
 /// Without what differs each time: the process, and how the restart policy goes on.
-std::string kind_of(std::string_view text) {
+std::string kind_of_text(std::string_view text) {
   constexpr std::string_view process = " as process ";
   std::string out{text.substr(0, std::min(text.find(" ("), text.find(" [")))};
   if (const auto at = out.find(process); at != std::string::npos)
@@ -39,9 +39,9 @@ std::uint64_t times_of(std::string_view text) noexcept {
 
 int find_same_text(const pb::Vm& vm, std::string_view text) {
   const auto& events = vm.events();
-  const auto kind = kind_of(text);
-  for (int i = events.size() - 1; i >= 0 && !is_turn(events[i].text()); --i)
-    if (kind_of(events[i].text()) == kind) return i;
+  const auto kind = kind_of_text(text);
+  for (int i = events.size() - 1; i >= 0 && !is_turn_text(events[i].text()); --i)
+    if (kind_of_text(events[i].text()) == kind) return i;
   return -1;
 }
 

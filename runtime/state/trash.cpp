@@ -76,7 +76,7 @@ pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
 }
 
 /// As on each node with a copy.
-pb::TrashedFiles files_of(const pb::DeletedVm& deleted) {
+pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
   const auto& vm = deleted.vm();
   const auto ids = file_ids(vm);  // the work folder's, then those of its disks
   pb::TrashedFiles out;
@@ -210,7 +210,7 @@ void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_l
     make_place(w, first);
   }
   auto deleted = record_of(w, vm);
-  const auto files = files_of(deleted);
+  const auto files = trashed_files(deleted);
   const auto folder = file_ids(vm).front();
   for (const auto node : nodes_with_files(vm, clean))
     if (!vm.trashing().folder() || copy_on(deleted.vm(), node) == nullptr)
@@ -284,7 +284,7 @@ void list_trash(const machine::tables& t, pb::Node& node) {
   node.clear_trash();
   trash_of(t).items().for_each([&](const trash_table::item& i) {
     if (copy_on(i.message->vm(), node_id{node.id()}) != nullptr)
-      *node.add_trash() = files_of(*i.message);
+      *node.add_trash() = trashed_files(*i.message);
   });
 }
 

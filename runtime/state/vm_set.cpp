@@ -52,8 +52,6 @@ namespace {
 
 using spec = pb::VmSpec;
 
-std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
-
 bool is_up(const pb::Vm& vm) noexcept {
   if (vm.has_suspension()) return true;
   return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;

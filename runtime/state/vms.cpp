@@ -42,8 +42,6 @@ namespace {
 
 bool is_deleting(const pb::Vm& vm) noexcept { return vm.desired() == pb::DESIRED_DELETED; }
 
-std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
-
 void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::string hint = {}) {
   refuse(answer, errc::invalid_state, vm_label(vm) + " " + std::string{why}, std::move(hint));
 }
@@ -51,7 +49,7 @@ void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::str
 /// Nobody has written to it: there is nothing in it that the image has not.
 bool is_still_an_image(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
 
-void show(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
+void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
 
 /// A virtual machine is wanted, and the node has none to give: a process stands in for it.
 bool is_stand_in(const pb::VmSpec& spec, const pb::Node& node) {
@@ -89,7 +87,7 @@ class vm_commands : at_work {
 };
 
 void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
-  show(vm, answer);
+  show_vm(vm, answer);
   vms_and_nodes.put_vm(std::move(vm));
 }
 
@@ -266,7 +264,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
   const bool wanted = vm->desired() == pb::DESIRED_RUNNING;
   const bool ended = vm->phase() == pb::PHASE_FAILED || vm->phase() == pb::PHASE_STOPPED;
   const bool hangs = accept_loss && vm->phase() == pb::PHASE_STARTING;
-  if (wanted && !ended && !hangs && !is_pending(*vm)) return show(*vm, answer);
+  if (wanted && !ended && !hangs && !is_pending(*vm)) return show_vm(*vm, answer);
   pb::Vm next = told(*vm, reason::TOLD_TO_START);
   next.set_desired(pb::DESIRED_RUNNING);
   next.set_force_stop(false);
@@ -304,7 +302,7 @@ void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) 
 void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
   const bool stopped = vm->desired() == pb::DESIRED_STOPPED;
   const bool harder = force && !vm->force_stop() && vm->phase() == pb::PHASE_STOPPING;
-  if (stopped && !harder) return show(*vm, answer);
+  if (stopped && !harder) return show_vm(*vm, answer);
   pb::Vm next = told(*vm, force ? reason::TOLD_TO_STOP_NOW : reason::TOLD_TO_STOP);
   next.set_desired(pb::DESIRED_STOPPED);
   next.set_force_stop(force);
@@ -340,7 +338,7 @@ void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
 }
 
 void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
-  if (vm->desired() == pb::DESIRED_PAUSED) return show(*vm, answer);
+  if (vm->desired() == pb::DESIRED_PAUSED) return show_vm(*vm, answer);
   if (vm->desired() != pb::DESIRED_RUNNING || vm->phase() != pb::PHASE_RUNNING)
     return cannot(*vm, "is " + std::string{phase_name(vm->phase())} + ", not running", answer);
   pb::Vm next = told(*vm, reason::TOLD_TO_PAUSE);
@@ -349,7 +347,7 @@ void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
 }
 
 void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
-  if (vm->desired() == pb::DESIRED_RUNNING) return show(*vm, answer);
+  if (vm->desired() == pb::DESIRED_RUNNING) return show_vm(*vm, answer);
   if (vm->desired() != pb::DESIRED_PAUSED)
     return cannot(*vm, "is stopped, not paused", answer,
                   advise(*this, vm->spec(), {"start", " starts it", "start it"}));
@@ -365,7 +363,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
     return cannot(*vm, "is being deleted with its disks", answer);
   if (how.keep_disks() && !vm->disks().empty() && !has_real_disks(*vm, answer)) return;
-  if (is_deleting(*vm) && !harder) return show(*vm, answer);
+  if (is_deleting(*vm) && !harder) return show_vm(*vm, answer);
   const bool attached_stay = level() >= attached_stay_level;
   for (const auto& disk : vm->disks())
     if (disk.leaving() && !is_deleting(*vm) && !how.keep_disks() && !attached_stay)
@@ -385,7 +383,7 @@ void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& 
   if (level() != 0) clear_why(next);
   const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_there(node_id{vm->node()});
   if (waits) return store(std::move(next), answer);
-  show(next, answer);  // no node runs it
+  show_vm(next, answer);  // no node runs it
   delete_vm(*this, next, {});
 }
 
@@ -423,7 +421,7 @@ void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
 
 // ---------------------------------------------------------------- queries
 
-void show_one(const machine::tables& t, const pb::VmRef& q, const rights& asker, pb::Answer& out) {
+void query_vm(const machine::tables& t, const pb::VmRef& q, const rights& asker, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
@@ -432,7 +430,7 @@ void show_one(const machine::tables& t, const pb::VmRef& q, const rights& asker,
   show_covers(t, asker, *out.mutable_vm());
 }
 
-void explain(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
+void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
   const auto tenant = tenant_or_default(q.tenant());
   const auto vm = t.vms_and_nodes.vm(tenant, q.name());
   if (!vm) return no_such_vm(out, tenant, q.name());
@@ -510,10 +508,10 @@ const noun& vm_noun() {
                     run<&c::vm_place, &vm_commands::place>}},
       .queries = {{.field = q::kVmShowFieldNumber,
                    .needs = needs::sees_vm,
-                   .answer = reply_as_seen<&q::vm_show, show_one>},
+                   .answer = reply_as_seen<&q::vm_show, query_vm>},
                   {.field = q::kVmExplainFieldNumber,
                    .needs = needs::sees_vm,
-                   .answer = reply<&q::vm_explain, explain>},
+                   .answer = reply<&q::vm_explain, explain_vm>},
                   {.field = q::kVmListFieldNumber, .needs = needs::any_role, .list = list_vms}},
       .names = {{pb::Complete::VMS, list_vm_names}}};
   return vms;

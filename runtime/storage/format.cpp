@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::uint64_t segment_magic = 0x3130474553584C42;  // "BLXSEG01"
 constexpr std::uint32_t segment_format = 1;
-constexpr std::array<std::byte, record_align> zeros{};
+constexpr std::array<std::byte, record_align> record_padding{};
 
 // Offsets within a record's header.
 constexpr std::size_t at_crc = 4;
@@ -59,7 +59,7 @@ std::uint32_t encode_record(std::byte* at, const record_header& head,
   put(at + at_durable, head.durable.packed());
   std::uint32_t crc = crc32c(high_half(head.life), at + at_length, record_header_bytes - at_length);
   crc = crc32c(crc, payload.data(), payload.size());
-  crc = crc32c(crc, zeros.data(), padded(payload.size()) - payload.size());
+  crc = crc32c(crc, record_padding.data(), padded(payload.size()) - payload.size());
   put(at + at_crc, crc);
   return crc;
 }

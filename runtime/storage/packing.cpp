@@ -11,12 +11,12 @@ namespace blixard::storage {
 namespace {
 
 constexpr std::uint64_t packed_magic = 0x314B434150584C42;  // "BLXPACK1"
-constexpr std::size_t head_bytes = 16;
+constexpr std::size_t packed_head_bytes = 16;
 // Most calls take little or give nothing yet: room is cleared before it is filled.
 constexpr std::size_t first_room_bytes = 4096;
 
 bool is_packed(const slice& data) noexcept {
-  return data.size() >= head_bytes && get<std::uint64_t>(data.data()) == packed_magic;
+  return data.size() >= packed_head_bytes && get<std::uint64_t>(data.data()) == packed_magic;
 }
 
 }  // namespace
@@ -25,7 +25,7 @@ struct packer::stream {
   lent_compressor context;
 };
 
-packer::packer(int level) : stream_(std::make_unique<stream>()), out_(head_bytes) {
+packer::packer(int level) : stream_(std::make_unique<stream>()), out_(packed_head_bytes) {
   CHECK(!ZSTD_isError(
       ZSTD_CCtx_setParameter(stream_->context.get(), ZSTD_c_compressionLevel, level)));
   CHECK(!ZSTD_isError(ZSTD_CCtx_setParameter(stream_->context.get(), ZSTD_c_checksumFlag, 1)));
@@ -73,8 +73,9 @@ result<slice> unpack(const slice& data) {
   if (raw > limits::snapshot_max_bytes)
     return fail(storage_errc::corrupt, "a packed snapshot exceeds the maximum size");
   auto out = buffer::make(std::max<std::uint64_t>(raw, 1));
-  const auto size = ZSTD_decompressDCtx(lent_decompressor{}.get(), out->data(), raw,
-                                        data.data() + head_bytes, data.size() - head_bytes);
+  const auto size =
+      ZSTD_decompressDCtx(lent_decompressor{}.get(), out->data(), raw,
+                          data.data() + packed_head_bytes, data.size() - packed_head_bytes);
   if (ZSTD_isError(size) || size != raw)
     return fail(storage_errc::corrupt, "a packed snapshot is damaged");
   if (raw == 0) return slice{};

@@ -33,7 +33,7 @@ std::string file_in_drive(const pb::Vm& vm, const std::string& image, const std:
 // ---------------------------------------------------------------- devices of the host
 
 /// Empty: there is no such file.
-std::string first_line_of(const fs::path& file) {
+std::string read_first_line(const fs::path& file) {
   const auto text = read_file(file.string()).value_or(std::string{});
   return text.substr(0, text.find('\n'));
 }
@@ -56,11 +56,12 @@ tl::expected<void, error> check_usb(const std::string& name, const device_addres
     const auto& one = it->path();
     const bool is_it = at.is == device_address::kind::usb_port
                            ? one.filename() == at.bus + "-" + at.port
-                           : first_line_of(one / "idVendor") == at.vendor &&
-                                 first_line_of(one / "idProduct") == at.product;
+                           : read_first_line(one / "idVendor") == at.vendor &&
+                                 read_first_line(one / "idProduct") == at.product;
     if (is_it)
-      return check_open(name, root + "/dev/bus/usb/" + three_digits(first_line_of(one / "busnum")) +
-                                  "/" + three_digits(first_line_of(one / "devnum")));
+      return check_open(name, root + "/dev/bus/usb/" +
+                                  three_digits(read_first_line(one / "busnum")) + "/" +
+                                  three_digits(read_first_line(one / "devnum")));
   }
   return {};
 }

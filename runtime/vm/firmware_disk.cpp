@@ -29,7 +29,7 @@ struct firmware_note {
   bool is_staged = false;  // those variables are whole at `staged_at`, and maybe only there
 };
 
-std::string text_of(const firmware_note& note) {
+std::string note_text(const firmware_note& note) {
   std::ostringstream out;
   out << note_mark << ' ' << note.is_staged << ' ' << note.made_for.secure << ' '
       << note.made_for.keys_index << ' ' << note.made_for.variables_index << '\n';
@@ -114,7 +114,7 @@ class firmware_file {
     if (!staged) return tl::unexpected(staged.error());
     const auto rest = uefi_variables{}.bytes().value().substr(uefi_store_bytes);
     return write_at(0, *staged + rest).and_then([&] {
-      return write_at(note_at, text_of({made_for, false}));
+      return write_at(note_at, note_text({made_for, false}));
     });
   }
 
@@ -147,7 +147,7 @@ tl::expected<void, error> firmware_file::fit(const firmware_wish& wish,
   if (!flash) return unusable(flash.error());
   return write_at(staged_at, std::string_view{*flash}.substr(0, uefi_store_bytes))
       .and_then([&] {
-        return write_at(note_at, text_of({wish, true}));
+        return write_at(note_at, note_text({wish, true}));
       })
       .and_then([&] { return take_staged(wish); });
 }

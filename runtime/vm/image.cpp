@@ -86,7 +86,7 @@ tl::unexpected<error> packed(const std::string& path, const signature& s) {
   return not_an_image(path, s.what, name + " -dc %F >" + shell_word(path + ".img") + " unpacks it");
 }
 
-std::uint64_t big_endian(std::string_view bytes, std::size_t at, std::size_t size) {
+std::uint64_t header_number(std::string_view bytes, std::size_t at, std::size_t size) {
   std::uint64_t value = 0;
   for (std::size_t i = 0; i < size && at + i < bytes.size(); ++i)
     value = value << 8U | static_cast<unsigned char>(bytes[at + i]);
@@ -98,7 +98,7 @@ bool has(std::string_view head, std::size_t at, std::string_view bytes) {
 }
 
 bool is_qcow2(std::string_view head) {
-  return has(head, 0, "QFI\xfb") && big_endian(head, 4, 4) >= 2;
+  return has(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
 }
 
 /// The last 512 bytes: a fixed disk of Virtual PC is raw but for these.
@@ -115,8 +115,8 @@ std::string tail_of(const std::string& path, off_t size) {
 tl::expected<std::vector<std::string>, error> named_files(const std::string& path,
                                                           std::string_view head) {
   std::vector<std::string> names;
-  const auto name_at = big_endian(head, 8, 8);
-  const auto name_bytes = big_endian(head, 16, 4);
+  const auto name_at = header_number(head, 8, 8);
+  const auto name_bytes = header_number(head, 16, 4);
   if (name_at != 0 && name_bytes != 0) {
     if (name_at + name_bytes > head.size() || name_bytes > name_max_bytes)
       return tl::unexpected(
@@ -125,12 +125,12 @@ tl::expected<std::vector<std::string>, error> named_files(const std::string& pat
   }
   constexpr std::uint64_t external_data_bit = 4;
   constexpr std::uint64_t data_name = 0x44415441;  // "DATA"
-  if (big_endian(head, 4, 4) < 3 || (big_endian(head, 72, 8) & external_data_bit) == 0)
+  if (header_number(head, 4, 4) < 3 || (header_number(head, 72, 8) & external_data_bit) == 0)
     return names;
   std::string data;  // QEMU would ask its command line for it where the header has no name
-  for (std::size_t at = big_endian(head, 100, 4); at + 8 <= head.size();) {
-    const auto kind = big_endian(head, at, 4);
-    const auto size = big_endian(head, at + 4, 4);
+  for (std::size_t at = header_number(head, 100, 4); at + 8 <= head.size();) {
+    const auto kind = header_number(head, at, 4);
+    const auto size = header_number(head, at + 4, 4);
     if (kind == 0 || size > head.size() - at - 8) break;
     if (kind == data_name) data = head.substr(at + 8, size);
     at += 8 + (size + 7) / 8 * 8;

@@ -145,8 +145,8 @@ error with_folder(error e, const pb::VmSpec& spec) {
 }
 
 /// Its own disk first, as the copies have them.
-tl::expected<void, error> add_disks(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
-                                    const launch_context& context) {
+tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
+                                     const launch_context& context) {
   const auto own_bytes = vm.spec().disk_bytes();
   if (own_bytes != 0) {
     auto disk = context.scratch_disk(own_bytes);
@@ -203,14 +203,14 @@ tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& s
 }
 
 /// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
-tl::expected<void, error> add_seed(qemu_request& r, const pb::Vm& vm,
-                                   const launch_context& context) {
+tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
+                                    const launch_context& context) {
   if (!vm.spec().has_first_boot()) return {};
   r.seed = absolute(context.directory + "/" + seed_name);
   return write_file(r.seed, make_seed(vm, context.uuid, context.link_mtu != 0), false);
 }
 
-tl::expected<void, error> add_ports(qemu_request& r, const pb::VmSpec& spec) {
+tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec) {
   for (const auto& port : spec.ports()) {
     if (port.host() > UINT16_MAX || port.guest() > UINT16_MAX)
       return tl::unexpected(make_error(errc::invalid_argument, "ports go up to 65535"));
@@ -222,7 +222,7 @@ tl::expected<void, error> add_ports(qemu_request& r, const pb::VmSpec& spec) {
 
 /// The VM is to have its links of the node's network; `mtu` is that of those with addresses of the
 /// cluster. A bridge has one of its own.
-void add_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
+void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
   for (const auto& nic : vm.nics()) {
     plan.taps.push_back(tap_name(made_mac_of(nic)));
     r.links.push_back({hex_of(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
@@ -317,14 +317,14 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   r.initrd = absolute(spec.qemu().initrd());
   r.append = spec.qemu().append();
   r.disk_image = absolute(spec.qemu().disk_image());
-  if (auto added = add_ports(r, spec); !added) return added;
+  if (auto added = plan_forwards(r, spec); !added) return added;
   if (auto chosen = choose_firmware(vm, r); !chosen) return chosen;
   if (auto given = give_devices(r, vm, context); !given) return given;
   // What a snapshot was taken of may have had its system from elsewhere.
   const bool may_boot_from_disk =
       r.kernel.empty() && (!spec.image().empty() || spec.boots_from_cd() || may_boot_cd(spec));
   if (may_boot_from_disk)
-    if (auto found = add_disks(plan, r, vm, context); !found) return found;
+    if (auto found = plan_disks(plan, r, vm, context); !found) return found;
   if (may_boot_from_disk && context.incoming != nullptr) {
     r.boots_from_disk = !context.incoming->kernel;  // whatever its guest has written since
   } else if (may_boot_from_disk) {
@@ -349,15 +349,15 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
       return needs_uefi();
   }
   if (!may_boot_from_disk)
-    if (auto found = add_disks(plan, r, vm, context); !found) return found;
+    if (auto found = plan_disks(plan, r, vm, context); !found) return found;
   if (context.incoming == nullptr)
     if (auto prepared = prepare_variables(vm, r); !prepared) return prepared;
-  if (auto added = add_seed(r, vm, context); !added) return added;
+  if (auto added = plan_seed(r, vm, context); !added) return added;
   r.screen = spec.screen() && r.kernel.empty();
   if (auto added = add_tpm_and_windows(plan, r, vm, host); !added) return added;
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));
-  if (context.link_mtu != 0) add_taps(plan, r, vm, context.link_mtu);
+  if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
   if (vm.has_test()) look_like_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;

@@ -35,7 +35,7 @@ using net::io_status;
 using outcome = tl::expected<void, error>;
 
 constexpr std::size_t block_bytes = 256 * limits::KiB;
-constexpr std::size_t head_bytes = 4;  // of a text: its length in three, and an errc
+constexpr std::size_t text_head_bytes = 4;  // of a text: its length in three, and an errc
 constexpr std::uint32_t unacked_timeout_ms = 10'000;
 
 tl::unexpected<error> lost(std::string why) {
@@ -168,7 +168,7 @@ outcome wire::say(const memory_answer& what) {
 }
 
 memory_answer wire::hear() {
-  const auto head = read(head_bytes);
+  const auto head = read(text_head_bytes);
   if (!head) return head;
   const auto at = [&head](std::size_t i) -> std::size_t {
     return static_cast<unsigned char>((*head)[i]);

@@ -80,7 +80,7 @@ void add_device(arguments& argv, const std::string& node, const std::string& nam
 }
 
 /// At places of their own, so that no other device changes its. No I/O space: there is little.
-void add_ports(arguments& argv, std::size_t count) {
+void add_root_ports(arguments& argv, std::size_t count) {
   constexpr std::size_t first_slot = 0x10;
   constexpr std::size_t functions = 8;
   for (std::size_t i = 0; i < count; ++i) {
@@ -144,7 +144,7 @@ void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
         return !disk.name.empty() && disk.name != firmware_disk_name;
       }));
   if (!microvm)
-    add_ports(argv, r.disk_ports.empty() ? attached + r.free_ports : r.disk_ports.size());
+    add_root_ports(argv, r.disk_ports.empty() ? attached + r.free_ports : r.disk_ports.size());
   int socket = guard_monitor_fd;
   std::size_t port = 0;
   for (const auto& disk : r.disks) {

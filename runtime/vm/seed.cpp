@@ -21,20 +21,20 @@ constexpr std::uint32_t descriptor_at =
     16;  // then its end, and the table of folders in both orders
 constexpr std::uint32_t root_at = 20;
 
-std::string little(std::uint32_t n, int bytes) {
+std::string iso_little_endian(std::uint32_t n, int bytes) {
   std::string out;
   for (int i = 0; i < bytes; ++i) out.push_back(static_cast<char>(n >> (8 * i)));
   return out;
 }
 
 std::string big(std::uint32_t n, int bytes) {
-  auto out = little(n, bytes);
+  auto out = iso_little_endian(n, bytes);
   std::ranges::reverse(out);
   return out;
 }
 
 /// Most numbers stand there twice.
-std::string both(std::uint32_t n, int bytes) { return little(n, bytes) + big(n, bytes); }
+std::string both(std::uint32_t n, int bytes) { return iso_little_endian(n, bytes) + big(n, bytes); }
 
 std::string padded(std::string text, std::size_t bytes, char with = ' ') {
   text.resize(bytes, with);
@@ -73,14 +73,14 @@ std::string volume_descriptor(std::string_view volume, std::uint32_t sectors) {
   const extent root{root_at, sector, true};
   return std::string{"\1CD001\1\0", 8} + std::string(32, ' ') + padded(std::string{volume}, 32) +
          std::string(8, '\0') + both(sectors, 4) + std::string(32, '\0') + both(1, 2) + both(1, 2) +
-         both(sector, 2) + both(10, 4) + little(descriptor_at + 2, 4) + little(0, 4) +
-         big(descriptor_at + 3, 4) + big(0, 4) + record({"\0", 1}, root) +
+         both(sector, 2) + both(10, 4) + iso_little_endian(descriptor_at + 2, 4) +
+         iso_little_endian(0, 4) + big(descriptor_at + 3, 4) + big(0, 4) + record({"\0", 1}, root) +
          std::string(4 * 128 + 3 * 37, ' ') + no_date + no_date + no_date + no_date + '\1';
 }
 
 // ---------------------------------------------------------------- what cloud-init reads
 
-std::string text_of(const json& j) {
+std::string json_text(const json& j) {
   return j.dump(1, ' ', false, json::error_handler_t::replace) + "\n";  // JSON is YAML, too
 }
 
@@ -97,7 +97,7 @@ std::string user_data(const pb::FirstBoot& wanted) {
   if (!user.empty()) config["user"] = std::move(user);
   if (wanted.user() == "root") config["disable_root"] = false;  // else its keys only say no
   if (wanted.ssh_password()) config["ssh_pwauth"] = true;
-  return "#cloud-config\n" + text_of(config);
+  return "#cloud-config\n" + json_text(config);
 }
 
 json link_of(const pb::Nic& nic, bool is_first) {
@@ -145,12 +145,12 @@ constexpr std::string_view looks_at_each_boot =
     "#cloud-config\n"
     "{\"updates\": {\"network\": {\"when\": [\"boot-new-instance\", \"boot\"]}}}\n";
 
-void add_network(const pb::Vm& vm, std::vector<iso_file>& files) {
+void add_network_config(const pb::Vm& vm, std::vector<iso_file>& files) {
   const bool is_named = has_named_links(vm);
   if (!is_named && vm.nics_size() < 2) return;  // by itself cloud-init asks on one link, by DHCP
   files.push_back(
       {"network-config",
-       text_of({{"version", 2}, {"ethernets", is_named ? named_links(vm) : unnamed_links(vm)}})});
+       json_text({{"version", 2}, {"ethernets", is_named ? named_links(vm) : unnamed_links(vm)}})});
   if (is_named) files.push_back({"vendor-data", std::string{looks_at_each_boot}});
 }
 
@@ -176,7 +176,7 @@ std::string make_iso(std::string_view volume, std::vector<iso_file> files) {
          whole_sectors({"\xFF"
                         "CD001\1",
                         7}) +
-         whole_sectors(table_of_folders(little)) + whole_sectors(table_of_folders(big)) +
+         whole_sectors(table_of_folders(iso_little_endian)) + whole_sectors(table_of_folders(big)) +
          whole_sectors(std::move(root)) + content;
 }
 
@@ -186,8 +186,8 @@ std::string make_seed(const pb::Vm& vm, const std::string& instance_id, bool has
              {"local-hostname", wanted.hostname().empty() ? vm.spec().name() : wanted.hostname()}};
   if (!wanted.ssh_keys().empty())
     about["public-keys"] = std::vector(wanted.ssh_keys().begin(), wanted.ssh_keys().end());
-  std::vector<iso_file> files{{"meta-data", text_of(about)}, {"user-data", user_data(wanted)}};
-  if (has_links) add_network(vm, files);
+  std::vector<iso_file> files{{"meta-data", json_text(about)}, {"user-data", user_data(wanted)}};
+  if (has_links) add_network_config(vm, files);
   return make_iso("cidata", std::move(files));
 }
 

@@ -8,7 +8,8 @@ namespace {
 
 // Texts without codes are of levels 0 and 1, and stay.
 
-void put_words(google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected, const namer& names) {
+void describe_rejections(google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected,
+                         const namer& names) {
   for (auto& node : rejected) {
     if (node.why().empty()) continue;
     node.clear_reasons();
@@ -16,7 +17,7 @@ void put_words(google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected, con
   }
 }
 
-void put_words(pb::VmEvent& event, const namer& names) {
+void describe_event(pb::VmEvent& event, const namer& names) {
   if (event.has_why()) event.set_text(say_times(event.why(), event.times(), names));
 }
 
@@ -32,14 +33,14 @@ void put_words(pb::Vm& vm, const namer& names) {
     vm.mutable_moved()->set_reason(say(vm.moved().why(), limits::level, names));
   if (vm.warm().has_why())
     vm.mutable_warm()->set_reason(say(vm.warm().why(), limits::level, names));
-  put_words(*vm.mutable_rejected(), names);
-  for (auto& event : *vm.mutable_events()) put_words(event, names);
+  describe_rejections(*vm.mutable_rejected(), names);
+  for (auto& event : *vm.mutable_events()) describe_event(event, names);
 }
 
 void put_words(pb::Decision& decision, const namer& names) {
   if (!decision.fixes().empty())
     decision.set_fix(say_fixes(decision.fixes(), limits::level, names));
-  put_words(*decision.mutable_rejected(), names);
+  describe_rejections(*decision.mutable_rejected(), names);
 }
 
 void put_words(pb::Answer& answer, const namer& names) {

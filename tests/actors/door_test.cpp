@@ -23,7 +23,7 @@ Message written(const std::string& text) {
 
 const std::string a_hash(32, 'h');
 
-net::proof client(const std::string& name) { return {net::certified{.name = name}, "key"}; }
+net::proof client_link(const std::string& name) { return {net::certified{.name = name}, "key"}; }
 net::proof with_token(const std::string& hash) { return {.token = hash}; }
 net::proof of_node(std::uint64_t id, const std::string& key = "key") {
   return {net::certified{net::certified::role::node, node_id{id}, {}}, key};
@@ -140,14 +140,14 @@ const std::string new_token =
     "token_create { hash: '" + a_hash + "' name: 'alice' lasts_seconds: 60 }";
 
 TEST_F(door, says_who_commands_and_leaves_a_put_as_it_came) {
-  ASSERT_TRUE(commands(client("alice"), stop));
-  ASSERT_TRUE(commands(client("alice"), put));
+  ASSERT_TRUE(commands(client_link("alice"), stop));
+  ASSERT_TRUE(commands(client_link("alice"), put));
   EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1)");
   EXPECT_FALSE(proposed()[1].has_who());
 }
 
 TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
-  ASSERT_TRUE(commands(client("alice"), "time_ms: 9000000000000 " + new_token));
+  ASSERT_TRUE(commands(client_link("alice"), "time_ms: 9000000000000 " + new_token));
   EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
   EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
 }
@@ -168,44 +168,44 @@ TEST_F(door, says_the_time_also_where_it_knows_no_names) {
 }
 
 TEST_F(door, lets_no_client_say_who_it_is) {
-  EXPECT_FALSE(commands(client("alice"), stop + " who { node: 1 }"));
-  EXPECT_EQ(asks(client("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
+  EXPECT_FALSE(commands(client_link("alice"), stop + " who { node: 1 }"));
+  EXPECT_EQ(asks(client_link("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
 }
 
 TEST_F(door, keys_and_members_take_a_role_in_all_tenants) {
   commit("access_set { name: 'vera' tenant: '*' role: ROLE_VIEWER }");
   apply();
-  EXPECT_FALSE(commands(client("bob"), put, 1));
-  EXPECT_FALSE(commands(client("vera"), put, 2));
-  EXPECT_EQ(asks(client("bob"), "kv_get {}"), errc::permission_denied);
-  EXPECT_EQ(asks(client("bob"), "kv_list {}"), errc::permission_denied);
-  EXPECT_EQ(asks(client("vera"), "kv_list {}"), errc::ok);
-  EXPECT_EQ(changes_members(client("alice"), "remove: 2"), errc::permission_denied);
+  EXPECT_FALSE(commands(client_link("bob"), put, 1));
+  EXPECT_FALSE(commands(client_link("vera"), put, 2));
+  EXPECT_EQ(asks(client_link("bob"), "kv_get {}"), errc::permission_denied);
+  EXPECT_EQ(asks(client_link("bob"), "kv_list {}"), errc::permission_denied);
+  EXPECT_EQ(asks(client_link("vera"), "kv_list {}"), errc::ok);
+  EXPECT_EQ(changes_members(client_link("alice"), "remove: 2"), errc::permission_denied);
   EXPECT_EQ(changes_members(of_node(2), "remove: 2"), errc::ok);
 }
 
 TEST_F(door, an_open_connection_loses_its_rights_with_the_entry_that_takes_them) {
-  EXPECT_TRUE(commands(client("alice"), put));
+  EXPECT_TRUE(commands(client_link("alice"), put));
   commit("access_set { name: 'alice' }");
   apply();
-  EXPECT_FALSE(commands(client("alice"), put));
+  EXPECT_FALSE(commands(client_link("alice"), put));
 }
 
 TEST_F(door, a_node_that_lags_takes_the_keys_of_a_revoked_name_for_five_seconds_at_most) {
   commit("access_set { name: 'alice' }");
   tick(router::lag_max_ns / router::tick_ns);
-  EXPECT_TRUE(commands(client("alice"), put));
+  EXPECT_TRUE(commands(client_link("alice"), put));
   tick(2);
-  EXPECT_FALSE(commands(client("alice"), put));
+  EXPECT_FALSE(commands(client_link("alice"), put));
   commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
   apply();
   tick();
-  EXPECT_TRUE(commands(client("alice"), put));
+  EXPECT_TRUE(commands(client_link("alice"), put));
 }
 
 TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_before) {
   apply(false);
-  EXPECT_FALSE(commands(client("alice"), put, 1));
+  EXPECT_FALSE(commands(client_link("alice"), put, 1));
   EXPECT_FALSE(commands(of_node(2), put, 2));
   commit("access_set { name: 'alice' }");
   apply();
@@ -232,7 +232,7 @@ TEST_F(door, says_who_asks_for_a_change_of_the_cluster_whatever_the_client_says)
 TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
   apply(false);
   const auto read = to_slice(written<pb::Query>("kv_get { key: 'k' }"));
-  sends(client("alice"), frame_kind::local, read, 1);
+  sends(client_link("alice"), frame_kind::local, read, 1);
   commit("access_set { name: 'alice' }");
   apply();
   tick();
@@ -265,7 +265,7 @@ TEST_F(door, any_number_of_forged_tokens_cost_two_reads_and_no_entry) {
 TEST_F(door, no_more_than_the_bound_wait) {
   apply(false);
   for (std::uint64_t c = 1; c <= router::held_max + 5; ++c)
-    sends(client("alice"), frame_kind::command, kv_put("k")->body(), c);
+    sends(client_link("alice"), frame_kind::command, kv_put("k")->body(), c);
   apply();
   tick();
   EXPECT_EQ(proposed().size(), router::held_max);
@@ -306,14 +306,14 @@ TEST_F(door, without_rows_all_is_as_before_but_for_the_certificate_of_a_removed_
   for (const std::string name : {"*", "alice", "bob"})
     commit("access_set { name: '" + name + "' forget: true }");
   remove(2);
-  EXPECT_THAT((std::vector{asks(of_node(3), "kv_get {}"), asks(client("anyone"), "kv_get {}"),
+  EXPECT_THAT((std::vector{asks(of_node(3), "kv_get {}"), asks(client_link("anyone"), "kv_get {}"),
                            changes_members(of_node(2), "join { node: 2 itself: true }"),
                            asks(of_node(2), "kv_get {}")}),
               ElementsAre(errc::ok, errc::ok, errc::ok, errc::permission_denied));
 }
 
 TEST_F(door, after_a_refusal_a_connection_has_one_command_a_second_for_ten_seconds) {
-  const auto bob = client("bob");
+  const auto bob = client_link("bob");
   ASSERT_TRUE(commands(bob, stop));
   refuse_last();
   for (int tenths = 0; tenths < 100; ++tenths) {
@@ -327,9 +327,9 @@ TEST_F(door, after_a_refusal_a_connection_has_one_command_a_second_for_ten_secon
 
 TEST_F(door, new_connections_do_not_get_a_refused_name_around_that) {
   for (std::uint64_t c = 1; c <= 1000; ++c)
-    if (commands(client("bob"), stop, c)) refuse_last();
+    if (commands(client_link("bob"), stop, c)) refuse_last();
   EXPECT_EQ(proposed().size(), slow_lane::refusals_of_a_name + 1);
-  EXPECT_TRUE(commands(client("alice"), stop, 1001));
+  EXPECT_TRUE(commands(client_link("alice"), stop, 1001));
 }
 
 TEST_F(door, what_a_node_does_itself_it_does_in_its_own_name) {

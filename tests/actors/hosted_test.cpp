@@ -32,16 +32,16 @@ class probe final : public hosted<probe_actor::base> {
   std::promise<std::thread::id>* ran_;
 };
 
-class sharing_config : public caf::actor_system_config {
+class two_worker_config : public caf::actor_system_config {
  public:
-  sharing_config() {
+  two_worker_config() {
     set("scheduler.policy", caf::atom("sharing"));
     set("scheduler.max-threads", std::size_t{1});
   }
 };
 
 TEST(hosted_actor, runs_on_the_loop_thread_and_urgent_messages_first) {
-  sharing_config config;
+  two_worker_config config;
   caf::actor_system system{config};
   net::loop loop;
   host where{system, loop};
@@ -94,7 +94,7 @@ class blocker final : public caf::event_based_actor {
 };
 
 TEST(published_flags, are_readable_from_a_plain_thread_while_the_actor_system_is_blocked) {
-  sharing_config config;
+  two_worker_config config;
   caf::actor_system system{config};
   net::loop loop;
   published flags;

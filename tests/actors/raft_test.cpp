@@ -407,7 +407,7 @@ TEST(raft_actor, a_question_about_the_cluster_gets_a_view_of_its_own_moment) {
   for (const auto& p : view->peers) EXPECT_EQ(p.match, log_index{7}) << p.id.value();
 }
 
-void ask(raft_node& n, std::size_t count, std::uint64_t deadline_ns) {
+void ask_many(raft_node& n, std::size_t count, std::uint64_t deadline_ns) {
   reads r;
   const auto query = kv_put("q");
   for (std::size_t i = 0; i < count; ++i)
@@ -427,10 +427,10 @@ TEST(raft_actor, reads_in_rounds_that_nobody_confirms_are_bounded_and_end_with_t
     n.seen.answers.clear();
     // Two rounds of the core; all in them give up within the next ticks.
     const auto deadline = (n.ticked + 2) * tick_ns;
-    ask(n, limits::reads_max - 1, deadline);
-    ask(n, 1, deadline);
+    ask_many(n, limits::reads_max - 1, deadline);
+    ask_many(n, 1, deadline);
     EXPECT_TRUE(n.seen.answers.empty());
-    ask(n, 1, deadline);
+    ask_many(n, 1, deadline);
     ASSERT_EQ(n.seen.answers.size(), 1u) << "one too many";
     EXPECT_EQ(answer_in(n.seen.answers.front().frame).error(),
               static_cast<std::uint32_t>(errc::overloaded));
@@ -450,7 +450,7 @@ TEST(raft_actor, a_lease_outlives_the_queries_of_its_round_that_gave_up) {
   wanted.set_node(2);
   wanted.set_incarnation(7);
   caf::anon_send(n.to.raft, lease_frame{node_id{2}, frame::make({}, to_slice(wanted))});
-  ask(n, 1, (n.ticked + 2) * 10'000'000);
+  ask_many(n, 1, (n.ticked + 2) * 10'000'000);
   for (int i = 0; i < 20; ++i) {
     n.tick(1);
     n.others_acknowledge(2);  // a quorum that takes its time

@@ -259,7 +259,8 @@ void driver::answer(const origin& to, reply_kind kind, std::shared_ptr<const pb:
 }
 
 void driver::refuse(const origin& to, const error& why) {
-  answer(to, outcome_of(why.code) == outcome::fail ? reply_kind::not_applied : reply_kind::unknown);
+  answer(to, outcome_of(why.code) == blixard::outcome::fail ? reply_kind::not_applied
+                                                            : reply_kind::unknown);
 }
 
 void driver::done(const origin& to, const std::string&) { answer(to, reply_kind::answered); }

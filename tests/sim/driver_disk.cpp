@@ -11,7 +11,7 @@ namespace {
 
 // As the product: after an error nothing is known about the disk, and the process ends (exit 12).
 template <class T>
-void expect(const storage::result<T>& r) {
+void expect_success(const storage::result<T>& r) {
   if (!r) throw process_ended{r.error().message};
 }
 
@@ -33,7 +33,7 @@ void driver::recover() {
                                      {.owner = {where_.id, cluster_id{}},
                                       .segment_bytes = common_.segment_bytes,
                                       .reserve_bytes = common_.reserve_bytes});
-  expect(opened);
+  expect_success(opened);
   consensus::disk_writer::listener& hears = *this;
   disk_ = std::make_unique<consensus::disk_writer>(hears, std::move(opened->disk), disk_pace);
   auto& found = opened->found;
@@ -42,7 +42,7 @@ void driver::recover() {
   else if (found.owner.cluster != where_.cluster)
     throw failure("clusters stay apart", "a disk is not of the cluster that it was given to");
   checks_.recovered(where_.id, found, where_.durable, where_.spoiled);
-  if (found.corrupt) expect(disk_->disk().accept_damage());
+  if (found.corrupt) expect_success(disk_->disk().accept_damage());
   const bool is_whole = !found.corrupt && !found.repair_to;
   world_.trace("recovered", where_.id, found.last_index.value(), is_whole ? 0 : 1);
   // What recovery found counts as durable from here on.
@@ -110,10 +110,10 @@ void driver::first_start(storage::recovery& found) {
   const auto ticket = std::exchange(where_.ticket, std::nullopt);
   if (!ticket) throw not_admitted{};
   if (ticket->was_member && !has(mutant::empty_disk_votes)) {
-    expect(consensus::start_over(disk_->disk(), ticket->term, found.hard));
+    expect_success(consensus::start_over(disk_->disk(), ticket->term, found.hard));
     found.repair_to = log_index{1};
   }
-  expect(disk_->disk().set_cluster(where_.cluster));
+  expect_success(disk_->disk().set_cluster(where_.cluster));
 }
 
 // As the WAL actor between two writes: whatever has come, then one write for all that was in it.

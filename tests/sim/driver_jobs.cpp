@@ -20,7 +20,7 @@ constexpr const char* job_check = "no VM goes unasked";
 constexpr const char* not_before = "not-before";
 constexpr const char* on_exit_label = "on-exit";
 
-void promise(pb::VmSpec& spec, const char* key, std::uint64_t value) {
+void record_promise(pb::VmSpec& spec, const char* key, std::uint64_t value) {
   auto& label = *spec.add_labels();
   label.set_key(key);
   label.set_value(std::to_string(value));
@@ -35,12 +35,12 @@ std::uint64_t promised(const pb::Vm& vm, const char* key) {
 /// A clock may be a tenth fast.
 void give_time(pb::VmSpec& spec, std::uint64_t seconds, std::uint64_t now) {
   spec.set_ttl_seconds(static_cast<std::uint32_t>(seconds));
-  promise(spec, not_before, seconds == 0 ? UINT64_MAX : now + seconds * 900 * ms);
+  record_promise(spec, not_before, seconds == 0 ? UINT64_MAX : now + seconds * 900 * ms);
 }
 
 void give_on_exit(pb::VmSpec& spec, bool goes) {
   spec.set_on_exit(goes ? pb::ON_EXIT_DELETE : pb::ON_EXIT_KEEP);
-  promise(spec, on_exit_label, goes ? 1 : 0);
+  record_promise(spec, on_exit_label, goes ? 1 : 0);
 }
 
 }  // namespace

@@ -71,7 +71,7 @@ struct party final : transport_handler {
 // Two nodes; the second one's loop runs on its own thread.
 struct couple {
   explicit couple(std::uint64_t spin_ns) : couple(spin_ns, nullptr, nullptr) {}
-  explicit couple(const test::authority& ca)
+  explicit couple(const test::test_authority& ca)
       : couple(0, test::credentials_of(ca, ca.node(1)), test::credentials_of(ca, ca.node(2))) {}
   couple(std::uint64_t spin_ns, tls_ptr one, tls_ptr two)
       : near(1, spin_ns, std::move(one)), far(2, spin_ns, std::move(two)) {
@@ -127,7 +127,7 @@ void round_trips_of(benchmark::State& state, couple& c) {
 }
 
 void round_trip_tls(benchmark::State& state) {
-  couple c{test::authority{}};
+  couple c{test::test_authority{}};
   round_trips_of(state, c);
 }
 BENCHMARK(round_trip_tls)->UseRealTime()->Unit(benchmark::kMillisecond);
@@ -195,7 +195,7 @@ void pipeline_of(benchmark::State& state, couple& c) {
 }
 
 void pipelined_tls(benchmark::State& state) {
-  couple c{test::authority{}};
+  couple c{test::test_authority{}};
   pipeline_of(state, c);
 }
 BENCHMARK(pipelined_tls)

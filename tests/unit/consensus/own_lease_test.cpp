@@ -8,44 +8,44 @@ namespace blixard::consensus {
 namespace {
 
 constexpr std::uint64_t s = 1'000'000'000;
-constexpr node_id leader{2}, other{3};
+constexpr node_id leader_id{2}, other{3};
 
-struct node {
+struct leaseholder {
   own_lease lease{{.usual_ns = 6 * s, .renew_ns = s}};
 
-  explicit node(bool still_runs = true) { lease.begin(7, still_runs); }
+  explicit leaseholder(bool still_runs = true) { lease.begin(7, still_runs); }
   [[nodiscard]] std::optional<std::uint64_t> granted(const own_lease::grant& g) const {
     return lease.granted(g, 11 * s);
   }
 };
 
 TEST(own_lease, counts_from_when_the_node_asked) {
-  node n;
-  ASSERT_TRUE(n.lease.asks(leader, 10 * s));
-  EXPECT_EQ(n.granted({leader, 7, 10 * s, 6 * s}), 16 * s);
+  leaseholder n;
+  ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
+  EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 6 * s}), 16 * s);
 }
 
 TEST(own_lease, is_granted_by_whom_the_node_asked_and_to_the_life_that_asked) {
-  node n;
-  ASSERT_TRUE(n.lease.asks(leader, 10 * s));
+  leaseholder n;
+  ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
   EXPECT_FALSE(n.granted({other, 7, 10 * s, 6 * s}));
-  EXPECT_FALSE(n.granted({leader, 7, 9 * s, 6 * s}));
-  EXPECT_FALSE(n.granted({leader, 6, 10 * s, 6 * s}));
+  EXPECT_FALSE(n.granted({leader_id, 7, 9 * s, 6 * s}));
+  EXPECT_FALSE(n.granted({leader_id, 6, 10 * s, 6 * s}));
 }
 
 TEST(own_lease, is_not_asked_for_while_vms_run_that_others_may_have) {
-  node n(false);
-  EXPECT_FALSE(n.lease.asks(leader, 10 * s));
+  leaseholder n(false);
+  EXPECT_FALSE(n.lease.asks(leader_id, 10 * s));
   n.lease.strangers_are_gone();
-  EXPECT_TRUE(n.lease.asks(leader, 10 * s));
+  EXPECT_TRUE(n.lease.asks(leader_id, 10 * s));
 }
 
 TEST(own_lease, is_a_longer_one_only_where_the_node_stops) {
-  node n;
-  ASSERT_TRUE(n.lease.asks(leader, 10 * s));
-  EXPECT_EQ(n.granted({leader, 7, 10 * s, 60 * s}), 16 * s);
+  leaseholder n;
+  ASSERT_TRUE(n.lease.asks(leader_id, 10 * s));
+  EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 60 * s}), 16 * s);
   n.lease.hold_longer();
-  EXPECT_EQ(n.granted({leader, 7, 10 * s, 60 * s}), 70 * s);
+  EXPECT_EQ(n.granted({leader_id, 7, 10 * s, 60 * s}), 70 * s);
 }
 
 }  // namespace

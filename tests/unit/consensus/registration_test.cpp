@@ -11,13 +11,14 @@
 namespace blixard::consensus {
 namespace {
 
-constexpr std::uint64_t s = 1'000'000'000;
+constexpr std::uint64_t second_ns = 1'000'000'000;
 
 struct node_1 {
   state::machine machine;
   std::uint64_t index = 0;
-  registration::moment at{.now_ns = 100 * s, .boottime_ns = 100 * s, .unix_ms = 5000};
-  registration self{describe(), {.usual_lease_ns = 6 * s}};
+  registration::moment at{
+      .now_ns = 100 * second_ns, .boottime_ns = 100 * second_ns, .unix_ms = 5000};
+  registration self{describe(), {.usual_lease_ns = 6 * second_ns}};
 
   static std::shared_ptr<const pb::Node> describe() {
     auto n = std::make_shared<pb::Node>();
@@ -40,8 +41,8 @@ struct node_1 {
     machine.apply(entry{.term = term{1}, .index = log_index{++index}, .data = bytes});
   }
   void later(std::uint64_t seconds) {
-    at.now_ns += seconds * s;
-    at.boottime_ns += seconds * s;
+    at.now_ns += seconds * second_ns;
+    at.boottime_ns += seconds * second_ns;
   }
   void join() {
     apply(self.register_node(machine, at));
@@ -158,7 +159,7 @@ TEST(registration, who_has_asked_for_a_longer_lease_registers_no_more) {
 
 TEST(registration, the_next_life_says_what_is_left_of_the_former_lease) {
   node_1 n;
-  n.at.lease_ends_ns = n.at.boottime_ns + 30 * s;
+  n.at.lease_ends_ns = n.at.boottime_ns + 30 * second_ns;
   const auto first = n.self.register_node(n.machine, n.at);
   EXPECT_EQ(node_1::command(first).node_register().node().lease_seconds(), 31u);
   n.apply(first);
@@ -177,8 +178,8 @@ TEST(registration, a_node_that_has_not_heard_of_shorter_leases_says_how_long_its
   pb::Command set;
   set.mutable_cluster_set()->set_failover_after_seconds(600);
   n.apply(to_slice(set));
-  n.at.lease_ends_ns = n.at.boottime_ns + 400 * s;
-  registration next{node_1::describe(), {.usual_lease_ns = 6 * s}};
+  n.at.lease_ends_ns = n.at.boottime_ns + 400 * second_ns;
+  registration next{node_1::describe(), {.usual_lease_ns = 6 * second_ns}};
   const auto said = next.register_node(n.machine, n.at);
   set.mutable_cluster_set()->set_failover_after_seconds(8);
   n.apply(to_slice(set));

@@ -19,7 +19,7 @@ namespace {
 using namespace test;
 using namespace std::chrono_literals;
 
-constexpr std::uint64_t disk_bytes = 4 * limits::MiB;
+constexpr std::uint64_t kept_disk_bytes = 4 * limits::MiB;
 
 /// The writer's end, one question at a time.
 class asker {
@@ -31,7 +31,7 @@ class asker {
   };
 
   explicit asker(const far_node& to, std::uint64_t generation = 1,
-                 const std::string& uuid = disk_uuid, std::uint64_t bytes = disk_bytes) {
+                 const std::string& uuid = disk_uuid, std::uint64_t bytes = kept_disk_bytes) {
     who_.self = node_id{1};
     who_.cluster = cluster;
     who_.owner = R"({"vm":5})";
@@ -115,7 +115,7 @@ TEST(keeper, makes_a_sparse_file_and_says_whose_it_is) {
   EXPECT_EQ(a.told(), copies::stamp{}) << "a new file proves nothing";
   struct stat info {};
   ASSERT_EQ(::stat(data_in(data).c_str(), &info), 0);
-  EXPECT_EQ(info.st_size, static_cast<off_t>(disk_bytes));
+  EXPECT_EQ(info.st_size, static_cast<off_t>(kept_disk_bytes));
   EXPECT_EQ(info.st_blocks, 0);
   EXPECT_EQ(content(folder_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
 }
@@ -197,24 +197,24 @@ TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
   const auto code = [&](const message& m, std::string_view body = {}) {
     return a.ask(m, body).head.result;
   };
-  EXPECT_EQ(code(write_at(disk_bytes - 1), "xy"), errc::invalid_argument);
+  EXPECT_EQ(code(write_at(kept_disk_bytes - 1), "xy"), errc::invalid_argument);
   EXPECT_EQ(code(write_at(UINT64_MAX), "xy"), errc::invalid_argument);
   EXPECT_EQ(code({.what = verb::write, .disk = 1}, "x"), errc::invalid_argument);
   EXPECT_EQ(code({.what = verb::write, .disk = 255}, "x"), errc::invalid_argument);
-  EXPECT_EQ(code({.what = verb::read, .length = disk_bytes}), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::read, .length = kept_disk_bytes}), errc::invalid_argument);
   EXPECT_EQ(code({.what = verb::checksums, .offset = 1, .length = 5}), errc::invalid_argument);
-  EXPECT_EQ(code({.what = verb::zeroes, .offset = 1, .length = disk_bytes}),
+  EXPECT_EQ(code({.what = verb::zeroes, .offset = 1, .length = kept_disk_bytes}),
             errc::invalid_argument);
   EXPECT_EQ(code({.what = verb::stamp, .offset = 1, .length = 9}), errc::invalid_argument);
-  EXPECT_EQ(code(write_at(disk_bytes - 2), "xy"), errc::ok);
+  EXPECT_EQ(code(write_at(kept_disk_bytes - 2), "xy"), errc::ok);
 }
 
 TEST(keeper, a_file_is_made_larger_and_never_smaller) {
   const folder data;
   far_node node{node_id{2}, data.path()};
-  EXPECT_FALSE(asker(node, 1, disk_uuid, 2 * disk_bytes).failure());
-  EXPECT_FALSE(asker(node, 1, disk_uuid, disk_bytes).failure());
-  EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * disk_bytes);
+  EXPECT_FALSE(asker(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
+  EXPECT_FALSE(asker(node, 1, disk_uuid, kept_disk_bytes).failure());
+  EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * kept_disk_bytes);
 }
 
 TEST(keeper, a_disk_that_has_no_room_says_so) {

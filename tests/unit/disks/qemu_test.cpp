@@ -14,7 +14,7 @@ namespace {
 
 using namespace test;
 
-constexpr std::uint64_t disk_bytes = 32 * limits::MiB;
+constexpr std::uint64_t qemu_disk_bytes = 32 * limits::MiB;
 constexpr std::uint64_t piece_bytes = 256 * limits::KiB;
 
 bool is_installed(const std::string& program) {
@@ -81,7 +81,8 @@ class qemu {
     for (std::uint32_t i = 1; !ending_; ++i) {
       const gate::pass running{gate_};
       for (std::uint32_t k = 0; k < 16; ++k) {
-        const auto place = (i * 16 + k) * 7 % (disk_bytes / piece_bytes);  // another one for each
+        const auto place =
+            (i * 16 + k) * 7 % (qemu_disk_bytes / piece_bytes);  // another one for each
         tell("aio_write -q -P " + std::to_string((i + k) % 255 + 1) + " " +
              std::to_string(place * piece_bytes) + (k % 4 == 0 ? " 256k" : " 4k"));
       }
@@ -104,9 +105,9 @@ TEST(qemu, writes_go_on_and_both_disks_are_equal_whatever_happens_to_the_other_n
   folder here, there;
   other_node other{there};
   cable between{other.port()};
-  small_cluster known{disk_bytes};
+  small_cluster known{qemu_disk_bytes};
   known.add_copy(2, between.address());
-  guarded_vm vm{known, here.path(), disk_bytes};
+  guarded_vm vm{known, here.path(), qemu_disk_bytes};
   qemu q{vm};
   q.stop();
   vm.start([&] { q.stop(); }, [&] { q.go_on(); });
@@ -139,9 +140,9 @@ TEST(qemu, what_it_cannot_read_here_comes_from_the_copy_and_the_bad_disk_is_name
   if (!is_installed("qemu-io")) GTEST_SKIP() << "no qemu-io (package qemu-utils)";
   folder here, there;
   const other_node other{there};
-  small_cluster known{disk_bytes};
+  small_cluster known{qemu_disk_bytes};
   known.add_copy(2, "127.0.0.1:" + std::to_string(other.port()));
-  guarded_vm vm{known, here.path(), disk_bytes};
+  guarded_vm vm{known, here.path(), qemu_disk_bytes};
   vm.start();
   ASSERT_TRUE(vm.await_begin() && known.is_in_sync(2)) << vm.why(2);
   child q{

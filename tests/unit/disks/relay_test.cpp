@@ -266,7 +266,7 @@ TEST(relay, a_copy_without_room_is_out_and_says_why) {
 }
 
 TEST(relay, with_certificates_it_is_the_same) {
-  const net::test::authority ca;
+  const net::test::test_authority ca;
   const net::test::files files;
   const auto ours = files.put(ca, ca.node(1));
   folder here, there;

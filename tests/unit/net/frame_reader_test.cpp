@@ -15,7 +15,7 @@ using namespace test;
 
 constexpr frame_reader::bounds wide{limits::frame_max_bytes, limits::frame_max_bytes};
 
-struct rig {
+struct reader_rig {
   routing::buffer_pool pool;
   transport_counters counters;
   read_arena arena{pool};
@@ -63,7 +63,7 @@ std::vector<std::string> mixed_bodies() {
 class delivered : public ::testing::TestWithParam<std::size_t> {};
 
 TEST_P(delivered, in_pieces_of_that_size_frames_arrive_whole_and_in_order) {
-  rig r;
+  reader_rig r;
   std::string stream;
   std::uint64_t serial = 0;
   const auto bodies = mixed_bodies();
@@ -84,7 +84,7 @@ INSTANTIATE_TEST_SUITE_P(frame_reader, delivered,
                          ::testing::Values(1, 2, 3, 7, 31, 32, 33, 64, 1000, 65'536, 10'000'000));
 
 TEST(frame_reader, bodies_are_slices_of_the_read_buffer_and_nothing_is_copied) {
-  rig r;
+  reader_rig r;
   std::string stream;
   for (int i = 0; i < 100; ++i)
     stream += wire(*make_frame(frame_kind::raft, priority::high, pattern(300)));
@@ -94,7 +94,7 @@ TEST(frame_reader, bodies_are_slices_of_the_read_buffer_and_nothing_is_copied) {
 }
 
 TEST(frame_reader, a_frame_larger_than_a_chunk_moves_only_its_first_part) {
-  rig r;
+  reader_rig r;
   const auto body = pattern(3 * limits::MiB);
   const auto stream = wire(*make_frame(frame_kind::raft, priority::low, body));
   ASSERT_EQ(feed(r.reader, stream, 50'000, r.out), std::nullopt);
@@ -104,7 +104,7 @@ TEST(frame_reader, a_frame_larger_than_a_chunk_moves_only_its_first_part) {
 }
 
 TEST(frame_reader, connections_that_share_an_arena_do_not_disturb_each_other) {
-  rig r;
+  reader_rig r;
   frame_reader other{r.arena, r.counters, wide};
   std::mt19937 random{7};
   std::string a, b;
@@ -133,7 +133,7 @@ TEST(frame_reader, connections_that_share_an_arena_do_not_disturb_each_other) {
 }
 
 TEST(frame_reader, a_chunk_is_used_again_once_its_frames_are_gone) {
-  rig r;
+  reader_rig r;
   const auto stream = wire(*make_frame(frame_kind::raft, priority::high, pattern(200'000)));
   for (int i = 0; i < 50; ++i) {
     ASSERT_EQ(feed(r.reader, stream, 1 << 20, r.out), std::nullopt);
@@ -143,7 +143,7 @@ TEST(frame_reader, a_chunk_is_used_again_once_its_frames_are_gone) {
 }
 
 TEST(frame_reader, frames_that_are_kept_keep_their_bytes_when_the_arena_moves_on) {
-  rig r;
+  reader_rig r;
   std::vector<std::string> bodies;
   for (unsigned i = 0; i < 60; ++i) {
     bodies.push_back(pattern(100'000, i));
@@ -155,7 +155,7 @@ TEST(frame_reader, frames_that_are_kept_keep_their_bytes_when_the_arena_moves_on
 }
 
 TEST(frame_reader, a_length_above_the_bound_is_refused_before_anything_is_allocated) {
-  rig r;
+  reader_rig r;
   frame_reader narrow{r.arena, r.counters, {.first_frame_max_bytes = 10, .frame_max_bytes = 100}};
   const auto first = wire(*make_frame(frame_kind::hello, priority::critical, pattern(10)));
   const auto largest = wire(*make_frame(frame_kind::raft, priority::high, pattern(100)));
@@ -171,7 +171,7 @@ TEST(frame_reader, a_length_above_the_bound_is_refused_before_anything_is_alloca
 }
 
 TEST(frame_reader, frames_before_garbage_are_still_delivered) {
-  rig r;
+  reader_rig r;
   const auto good = wire(*make_frame(frame_kind::raft, priority::high, "good"));
   EXPECT_EQ(feed(r.reader, good + std::string(40, '?'), 1000, r.out), close_reason::bad_frame);
   ASSERT_EQ(r.out.size(), 1u);
@@ -179,7 +179,7 @@ TEST(frame_reader, frames_before_garbage_are_still_delivered) {
 }
 
 TEST(frame_reader, knows_when_it_is_inside_a_frame) {
-  rig r;
+  reader_rig r;
   const auto bytes = wire(*make_frame(frame_kind::raft, priority::high, "body"));
   for (std::size_t i = 0; i < bytes.size(); ++i) {
     EXPECT_EQ(r.reader.mid_frame(), i > 0) << i;
@@ -192,7 +192,7 @@ TEST(frame_reader, knows_when_it_is_inside_a_frame) {
 TEST(frame_reader, survives_anything) {
   for (unsigned seed = 1; seed <= 300; ++seed) {
     std::mt19937 random{seed};
-    rig r;
+    reader_rig r;
     frame_reader reader{r.arena, r.counters, {1000, 2000}};
     std::string stream;
     for (int i = 0; i < 20; ++i)
@@ -204,7 +204,7 @@ TEST(frame_reader, survives_anything) {
   }
 }
 
-struct budgeted : rig {
+struct budgeted : reader_rig {
   routing::inbound_budget budget{100'000};  // half of it for half frames
   frame_reader of_client{arena, counters, wide, &budget};
   budgeted() {

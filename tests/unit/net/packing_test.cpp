@@ -31,7 +31,7 @@ std::string noise(std::size_t size, unsigned seed = 1) {
   return s;
 }
 
-struct rig {
+struct packing_rig {
   routing::buffer_pool pool;
   transport_counters counters;
   packing p{pool, counters};
@@ -66,13 +66,13 @@ std::string zstd(std::string_view raw) {
 }
 
 TEST(packing, a_large_body_leaves_smaller_and_comes_back_as_it_was) {
-  rig r;
+  packing_rig r;
   for (const std::size_t size : {least, least + 1, limits::MiB, limits::MiB + 77}) {
     const auto body = text(size);
     const auto f = r.pack(body);
     ASSERT_TRUE(is_packed(f));
     EXPECT_LT(f->header().length, size / 2);
-    const auto back = r.p.unpack(*rig::received(f), bound);
+    const auto back = r.p.unpack(*packing_rig::received(f), bound);
     ASSERT_TRUE(back);
     EXPECT_EQ(back->body().text(), body);
     auto expected = f->header();
@@ -86,7 +86,7 @@ TEST(packing, a_large_body_leaves_smaller_and_comes_back_as_it_was) {
 }
 
 TEST(packing, a_body_of_many_pieces_is_one_body) {
-  rig r;
+  packing_rig r;
   const auto whole = text(300'000);
   std::vector<slice> pieces;
   for (std::size_t at = 0; at < whole.size(); at += 1000)
@@ -95,11 +95,11 @@ TEST(packing, a_body_of_many_pieces_is_one_body) {
   const auto f =
       r.p.pack(frame::make({.kind = frame_kind::raft, .cls = priority::low}, pieces), least);
   ASSERT_TRUE(is_packed(f));
-  EXPECT_EQ(r.p.unpack(*rig::received(f), bound)->body().text(), whole);
+  EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), whole);
 }
 
 TEST(packing, small_and_urgent_bodies_are_left_alone) {
-  rig r;
+  packing_rig r;
   EXPECT_FALSE(is_packed(r.pack(text(least - 1))));
   EXPECT_FALSE(is_packed(r.pack(text(limits::MiB), priority::high)));
   EXPECT_FALSE(is_packed(r.pack(text(limits::MiB), priority::critical)));
@@ -109,7 +109,7 @@ TEST(packing, small_and_urgent_bodies_are_left_alone) {
 }
 
 TEST(packing, what_does_not_shrink_leaves_as_it_is_and_is_tried_less_and_less) {
-  rig r;
+  packing_rig r;
   const auto body = noise(100'000);
   for (int i = 0; i < 1000; ++i) {
     const auto f = r.pack(body);
@@ -124,25 +124,26 @@ TEST(packing, what_does_not_shrink_leaves_as_it_is_and_is_tried_less_and_less) {
 }
 
 TEST(packing, zeros_are_padded_so_that_a_body_grows_no_more_than_64_fold) {
-  rig r;
+  packing_rig r;
   const std::string zeros(limits::MiB, '\0');
   const auto f = r.pack(zeros);
   ASSERT_TRUE(is_packed(f));
   EXPECT_GE(f->header().length, zeros.size() / packing::growth_max);
-  EXPECT_EQ(r.p.unpack(*rig::received(f), bound)->body().text(), zeros);
+  EXPECT_EQ(r.p.unpack(*packing_rig::received(f), bound)->body().text(), zeros);
 }
 
 TEST(packing, a_bomb_is_refused_before_memory_is_taken_for_it) {
-  rig r;
+  packing_rig r;
   const auto bomb = zstd(std::string(64 * limits::MiB, '\0'));
   const auto size = static_cast<std::uint32_t>(bomb.size());
   // As large as it is: above the bound. Within the bound: not its size. Small enough to be
   // believed.
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(64 * limits::MiB, size, bomb), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(limits::MiB, size, bomb), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(64 * limits::MiB, size, bomb), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(limits::MiB, size, bomb), bound));
   const auto small_bomb = zstd(std::string(limits::MiB, '\0'));
   EXPECT_FALSE(r.p.unpack(
-      *rig::claimed(limits::MiB, static_cast<std::uint32_t>(small_bomb.size()), small_bomb), bound))
+      *packing_rig::claimed(limits::MiB, static_cast<std::uint32_t>(small_bomb.size()), small_bomb),
+      bound))
       << "grows more than 64-fold";
   const auto stats = r.pool.stats();
   for (const auto& c : stats.classes) EXPECT_EQ(c.hits + c.misses, 0u);
@@ -150,28 +151,28 @@ TEST(packing, a_bomb_is_refused_before_memory_is_taken_for_it) {
 }
 
 TEST(packing, sizes_that_lie_and_anything_but_one_whole_zstd_frame_are_refused) {
-  rig r;
+  packing_rig r;
   const auto raw = text(200'000);
   const auto good = zstd(raw);
   const auto n = static_cast<std::uint32_t>(raw.size());
   const auto p = static_cast<std::uint32_t>(good.size());
-  ASSERT_TRUE(r.p.unpack(*rig::claimed(n, p, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n - 1, p, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n + 1, p, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(0, p, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, p - 1, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, p + 1, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, p * 2, good + good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, 0xffffffff, good), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, 0, ""), bound));
-  EXPECT_FALSE(r.p.unpack(*rig::claimed(n, p, good), n - 1)) << "above the bound";
-  auto h = rig::claimed(n, p, good)->header();
+  ASSERT_TRUE(r.p.unpack(*packing_rig::claimed(n, p, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n - 1, p, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n + 1, p, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(0, p, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, p - 1, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, p + 1, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, p * 2, good + good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, 0xffffffff, good), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, 0, ""), bound));
+  EXPECT_FALSE(r.p.unpack(*packing_rig::claimed(n, p, good), n - 1)) << "above the bound";
+  auto h = packing_rig::claimed(n, p, good)->header();
   for (std::size_t size = 0; size < packing::header_bytes; ++size)
     EXPECT_FALSE(r.p.unpack(*frame::make(h, slice::copy_of(std::string(size, '\1'))), bound));
 }
 
 TEST(packing, survives_anything) {
-  rig r;
+  packing_rig r;
   std::mt19937_64 random{7};
   const auto good = zstd(text(200'000));
   for (int i = 0; i < 3000; ++i) {
@@ -179,14 +180,15 @@ TEST(packing, survives_anything) {
     for (auto flips = 1 + random() % 8; flips > 0; --flips)
       bytes[random() % (i % 2 == 0 ? 32 : bytes.size())] ^= static_cast<char>(1 + random() % 255);
     if (i % 3 == 0) bytes.resize(random() % bytes.size());
-    const auto f =
-        r.p.unpack(*rig::claimed(200'000, static_cast<std::uint32_t>(bytes.size()), bytes), bound);
+    const auto f = r.p.unpack(
+        *packing_rig::claimed(200'000, static_cast<std::uint32_t>(bytes.size()), bytes), bound);
     if (f) {
       EXPECT_EQ(f->body().size(), 200'000u);
     }
   }
   // It still works after all that.
-  EXPECT_EQ(r.p.unpack(*rig::received(r.pack(text(least))), bound)->body().text(), text(least));
+  EXPECT_EQ(r.p.unpack(*packing_rig::received(r.pack(text(least))), bound)->body().text(),
+            text(least));
 }
 
 TEST(packing, peers_that_both_can_send_each_other_compressed_bodies) {
@@ -213,7 +215,7 @@ TEST(packing, a_peer_that_sends_garbage_as_a_compressed_body_is_closed) {
   h.node = node_id{9};
   h.packs = true;
   stranger s{a.where};
-  s.say(wire(*encode_hello(h)) + wire(*rig::claimed(1'000'000, 50'000, noise(50'000))));
+  s.say(wire(*encode_hello(h)) + wire(*packing_rig::claimed(1'000'000, 50'000, noise(50'000))));
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::bad_frame) == 1; }));
   EXPECT_TRUE(a.seen.got.empty());
 }
@@ -231,7 +233,7 @@ TEST(packing, who_did_not_say_so_is_sent_plain_bodies_and_may_send_no_other) {
   ASSERT_TRUE(run_until(l, [&] { return (heard = plain.frames()).size() == 2; }));
   EXPECT_EQ(heard.back()->body().text(), body);
   const auto good = zstd(text(200'000));
-  plain.say(wire(*rig::claimed(200'000, static_cast<std::uint32_t>(good.size()), good)));
+  plain.say(wire(*packing_rig::claimed(200'000, static_cast<std::uint32_t>(good.size()), good)));
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::bad_frame) == 1; }));
   EXPECT_TRUE(a.seen.got.empty());
 }

@@ -75,7 +75,7 @@ TEST(tls_identity, is_the_only_one_of_its_scheme) {
 }
 
 TEST(tls_credentials, good_files_are_loaded_with_their_identity) {
-  const authority ca;
+  const test_authority ca;
   const files f;
   const auto got = tls_credentials::load(f.put(ca, ca.node(2)), node_id{2});
   ASSERT_TRUE(got) << got.error().message;
@@ -85,7 +85,7 @@ TEST(tls_credentials, good_files_are_loaded_with_their_identity) {
 }
 
 TEST(tls_credentials, a_file_with_two_authorities_trusts_both) {
-  const authority old_one, new_one;
+  const test_authority old_one, new_one;
   const files f;
   for (const auto* of : {&old_one, &new_one}) {
     auto where = f.put(old_one, of->node(2));
@@ -96,21 +96,21 @@ TEST(tls_credentials, a_file_with_two_authorities_trusts_both) {
 }
 
 TEST(tls_credentials, an_authority_that_issues_for_another_one_is_enough_without_it) {
-  const authority root;
-  const authority issuing{&root};
+  const test_authority root;
+  const test_authority issuing{&root};
   const files f;
   const auto got = tls_credentials::load(f.put(issuing, issuing.node(2)), node_id{2});
   EXPECT_TRUE(got) << got.error().message;
 }
 
 TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
-  const authority ca, other;
+  const test_authority ca, other;
   const auto good = ca.node(2);
   const auto expired =
       ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
   const auto early = ca.issue({.uris = {"blixard://node/2"}, .from_s = day_s, .to_s = 2 * day_s});
   const auto for_clients = ca.issue({.uris = {"blixard://node/2"}, .use = "clientAuth"});
-  const authority dead{{.uris = {}, .from_s = -3 * day_s, .to_s = -day_s}};
+  const test_authority dead{{.uris = {}, .from_s = -3 * day_s, .to_s = -day_s}};
   const auto of_dead = dead.node(2);
   const auto ca_pem = ca.pem();
   struct row {
@@ -162,7 +162,7 @@ TEST(tls_credentials, bad_files_are_named_with_the_remedy) {
 }
 
 TEST(tls_credentials, a_certificate_of_somebody_else_is_refused_for_a_node) {
-  const authority ca;
+  const test_authority ca;
   const std::tuple<issued, const char*> rows[] = {
       {ca.node(3), "is the certificate of node 3, and this is node 2"},
       {ca.client("ops"), "is the certificate of client ops, and this is node 2"},
@@ -186,7 +186,7 @@ struct events {
 };
 
 TEST(tls_credentials, new_files_are_taken_at_the_first_look_after_a_second) {
-  const authority ca;
+  const test_authority ca;
   const files f;
   events told;
   auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());
@@ -202,7 +202,7 @@ TEST(tls_credentials, new_files_are_taken_at_the_first_look_after_a_second) {
 }
 
 TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
-  const authority ca;
+  const test_authority ca;
   const files f;
   events told;
   auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());
@@ -223,7 +223,7 @@ TEST(tls_credentials, bad_new_files_are_told_once_and_the_former_ones_stay) {
 }
 
 TEST(tls_credentials, what_was_not_good_yet_is_tried_again_and_told_once) {
-  const authority ca;
+  const test_authority ca;
   const files f;
   events told;
   auto got = *tls_credentials::load(f.put(ca, ca.node(2)), node_id{2}, told.fn());

@@ -57,14 +57,14 @@ struct issued {
   }
 };
 
-class authority {
+class test_authority {
  public:
-  explicit authority(const certificate_wish& own = {}, const char* name = "authority") {
+  explicit test_authority(const certificate_wish& own = {}, const char* name = "authority") {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = sign(own, *self_.key, name, "critical,CA:TRUE");
   }
   /// One that issues for another one.
-  explicit authority(const authority* above) {
+  explicit test_authority(const test_authority* above) {
     self_.key = {EVP_EC_gen("P-256"), EVP_PKEY_free};
     self_.certificate = above->sign({}, *self_.key, "issuing authority", "critical,CA:TRUE");
   }
@@ -144,7 +144,7 @@ class files {
     return path(name);
   }
   [[nodiscard]] std::string path(const std::string& name) const { return folder_ / name; }
-  tls_files put(const authority& ca, const issued& own) const {
+  tls_files put(const test_authority& ca, const issued& own) const {
     return {.ca = write("ca.pem", ca.pem()),
             .cert = write("own.pem", own.certificate_pem()),
             .key = write("own.key", own.key_pem())};
@@ -155,7 +155,8 @@ class files {
 };
 
 /// Loaded from files that are gone by then.
-inline std::shared_ptr<tls_credentials> credentials_of(const authority& ca, const issued& own) {
+inline std::shared_ptr<tls_credentials> credentials_of(const test_authority& ca,
+                                                       const issued& own) {
   const files f;
   auto out = tls_credentials::load(f.put(ca, own), std::nullopt);
   CHECK(out.has_value());
@@ -164,7 +165,7 @@ inline std::shared_ptr<tls_credentials> credentials_of(const authority& ca, cons
 
 /// A context without the checks of `tls_credentials`, for those that should not pass them; without
 /// a certificate where `own` is null.
-inline std::shared_ptr<SSL_CTX> context_of(const authority& trusted, const issued* own,
+inline std::shared_ptr<SSL_CTX> context_of(const test_authority& trusted, const issued* own,
                                            int version = TLS1_3_VERSION) {
   std::shared_ptr<SSL_CTX> out{SSL_CTX_new(TLS_method()), SSL_CTX_free};
   SSL_CTX_set_min_proto_version(out.get(), version);

@@ -92,8 +92,8 @@ struct pair_of {
   bool damage = false;
 };
 
-struct cluster {
-  authority ca;
+struct cluster_files {
+  test_authority ca;
   issued one = ca.node(1), two = ca.node(2), ops = ca.client("ops");
   [[nodiscard]] pair_of connected(std::size_t chop = SIZE_MAX) const {
     pair_of p(context_of(ca, &one), context_of(ca, &two), node_id{2});
@@ -105,7 +105,7 @@ struct cluster {
 };
 
 TEST(tls_stream, both_sides_learn_whose_certificate_the_other_has) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   EXPECT_EQ(p.a.outcome->other, parse_identity("blixard://node/2"));
   EXPECT_EQ(p.b.outcome->other, parse_identity("blixard://node/1"));
@@ -113,13 +113,13 @@ TEST(tls_stream, both_sides_learn_whose_certificate_the_other_has) {
 }
 
 TEST(tls_stream, a_handshake_that_comes_byte_by_byte_is_the_same) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected(1);
   EXPECT_EQ(p.b.outcome->other, parse_identity("blixard://node/1"));
 }
 
 TEST(tls_stream, nothing_is_taken_or_handed_out_before_the_handshake_is_done) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const auto first = p.a.say("secret");
   EXPECT_EQ(first.status, io_status::needs_read);
@@ -132,7 +132,7 @@ TEST(tls_stream, nothing_is_taken_or_handed_out_before_the_handshake_is_done) {
 }
 
 TEST(tls_stream, small_pieces_are_gathered_into_full_records) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   std::string text = pattern(100 * 300);
   std::vector<iovec> regions;
@@ -146,7 +146,7 @@ TEST(tls_stream, small_pieces_are_gathered_into_full_records) {
 }
 
 TEST(tls_stream, megabytes_pass_whole_whatever_the_pieces) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   const auto text = pattern(3 << 20);
   std::size_t said = 0, turns = 0;
@@ -165,7 +165,7 @@ TEST(tls_stream, megabytes_pass_whole_whatever_the_pieces) {
 }
 
 TEST(tls_stream, keys_change_under_way_and_nobody_notices) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two), node_id{2}, 3);
   p.shake();
   std::string all = "hello";
@@ -207,7 +207,7 @@ struct raw_end {
 };
 
 TEST(tls_stream, one_that_changes_its_keys_and_says_nothing_is_refused) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const raw_end client(context_of(c.ca, &c.ops), p);
   ASSERT_EQ(p.b.outcome->other, parse_identity("blixard://client/ops"));
@@ -225,7 +225,7 @@ TEST(tls_stream, one_that_changes_its_keys_and_says_nothing_is_refused) {
 }
 
 TEST(tls_stream, what_the_socket_does_not_take_is_held_within_the_bound_and_leaves_first) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   const auto text = pattern(4 << 20);
   const auto first = p.a.say(text);
@@ -248,7 +248,7 @@ TEST(tls_stream, what_the_socket_does_not_take_is_held_within_the_bound_and_leav
 }
 
 TEST(tls_stream, each_direction_ends_alone_and_cleanly) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   EXPECT_EQ(p.a.say("last words").bytes, 10u);
   EXPECT_EQ(p.a.stream->finish_writing(), 0u);
@@ -267,7 +267,7 @@ TEST(tls_stream, each_direction_ends_alone_and_cleanly) {
 }
 
 TEST(tls_stream, a_stream_that_is_closed_by_choice_says_so) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   p.a.stream.reset();
   p.carry(p.a, p.b);
@@ -276,7 +276,7 @@ TEST(tls_stream, a_stream_that_is_closed_by_choice_says_so) {
 }
 
 TEST(tls_stream, an_end_that_was_not_said_is_a_cut) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   EXPECT_EQ(p.a.say("whole").bytes, 5u);
   p.carry(p.a, p.b);
@@ -287,7 +287,7 @@ TEST(tls_stream, an_end_that_was_not_said_is_a_cut) {
 }
 
 TEST(tls_stream, an_end_inside_a_record_is_a_cut) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   (void)p.a.say(pattern(5000));
   p.carry(p.a, p.b, 3000);
@@ -298,7 +298,7 @@ TEST(tls_stream, an_end_inside_a_record_is_a_cut) {
 }
 
 TEST(tls_stream, bytes_that_were_changed_on_the_way_end_it) {
-  const cluster c;
+  const cluster_files c;
   auto p = c.connected();
   p.damage = true;
   (void)p.a.say(pattern(5000));
@@ -311,7 +311,7 @@ TEST(tls_stream, bytes_that_were_changed_on_the_way_end_it) {
 }
 
 TEST(tls_stream, an_end_during_the_handshake_is_told_as_one) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   (void)p.a.say("!");
   p.a.wire.reset();
@@ -332,7 +332,7 @@ struct refusal {
 };
 
 std::vector<refusal> refusals() {
-  const authority ca, other;
+  const test_authority ca, other;
   const auto one = ca.node(1), two = ca.node(2), three = ca.node(3), ops = ca.client("ops");
   const auto stranger = other.node(1);
   const auto nobody = ca.issue({});
@@ -394,12 +394,12 @@ TEST(tls_stream, who_is_not_accepted_gets_nothing_and_both_sides_say_why) {
 
 // ---------------------------------------------------------------- words, the cluster's authority
 
-std::shared_ptr<SSL_CTX> with_word_of(const authority& ca) {
+std::shared_ptr<SSL_CTX> with_word_of(const test_authority& ca) {
   return tls_credentials::trusting(ca.in_a_word())->context(1);
 }
 
 /// Sends these behind its own certificate, whether they have signed it or not.
-std::shared_ptr<SSL_CTX> showing(const authority& ca, const issued& own,
+std::shared_ptr<SSL_CTX> showing(const test_authority& ca, const issued& own,
                                  const std::vector<X509*>& behind) {
   auto out = context_of(ca, &own);
   SSL_CTX_set_verify(out.get(), SSL_VERIFY_PEER, nullptr);
@@ -408,7 +408,7 @@ std::shared_ptr<SSL_CTX> showing(const authority& ca, const issued& own,
 }
 
 TEST(tls_stream, who_has_a_word_shows_no_certificate_and_learns_the_authority_of_the_node) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(with_word_of(c.ca), credentials_of(c.ca, c.two)->context(1));
   p.shake();
   EXPECT_EQ(p.b.heard, "hello");
@@ -418,7 +418,7 @@ TEST(tls_stream, who_has_a_word_shows_no_certificate_and_learns_the_authority_of
 }
 
 TEST(tls_stream, a_word_of_any_authority_in_the_chain_is_good_and_learns_the_newest) {
-  const authority first, second(&first);
+  const test_authority first, second(&first);
   const files f;
   const auto own = second.node(2);
   auto where = f.put(first, own);
@@ -434,7 +434,7 @@ TEST(tls_stream, a_word_of_any_authority_in_the_chain_is_good_and_learns_the_new
 }
 
 TEST(tls_stream, who_has_a_word_says_nothing_to_one_that_its_authority_has_not_signed) {
-  const authority ca, other, later(&ca);
+  const test_authority ca, other, later(&ca);
   const auto stranger = other.node(2), ours = ca.node(2), client = ca.client("ops");
   const auto old = ca.issue({.uris = {"blixard://node/2"}, .from_s = -3 * day_s, .to_s = -day_s});
   const char* foreign = "not a node of the cluster that this word is for";
@@ -461,7 +461,7 @@ TEST(tls_stream, who_has_a_word_says_nothing_to_one_that_its_authority_has_not_s
 }
 
 TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_clients_only) {
-  const authority own({}, "blixard cluster 1"), users, next_users;
+  const test_authority own({}, "blixard cluster 1"), users, next_users;
   const files f;
   auto where = f.put(own, own.node(2));
   where.of_cluster = true;
@@ -491,7 +491,7 @@ TEST(tls_stream, the_clusters_authority_speaks_for_nodes_only_and_the_users_for_
 }
 
 TEST(tls_stream, one_that_speaks_frames_is_answered_in_plain_and_refused) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   const auto hello = client_hello();
   ASSERT_EQ(::write(p.b.wire.get(), hello.data(), hello.size()),
@@ -504,7 +504,7 @@ TEST(tls_stream, one_that_speaks_frames_is_answered_in_plain_and_refused) {
 }
 
 TEST(tls_stream, what_is_neither_tls_nor_frames_is_refused_in_silence) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   ASSERT_EQ(::write(p.b.wire.get(), "GET / HTTP/1.1\r\n\r\n", 18), 18);
   EXPECT_EQ(p.b.listen().status, io_status::refused);
@@ -514,7 +514,7 @@ TEST(tls_stream, what_is_neither_tls_nor_frames_is_refused_in_silence) {
 }
 
 TEST(tls_stream, a_dialler_sees_that_the_other_side_speaks_frames_without_tls) {
-  const cluster c;
+  const cluster_files c;
   pair_of p(context_of(c.ca, &c.one), context_of(c.ca, &c.two));
   (void)p.a.say("!");
   const auto hello = client_hello();

@@ -24,7 +24,7 @@ std::uint64_t tls_failures(const node& n, tls_failure why) {
 }
 
 struct cluster {
-  authority ca;
+  test_authority ca;
   loop io;
   node one{io, with_tls(1, credentials_of(ca, ca.node(1)))};
   node two{io, with_tls(2, credentials_of(ca, ca.node(2)))};
@@ -126,14 +126,14 @@ void expect_in(const std::string& text, const char* part) {
 }
 
 TEST(tls_transport, the_node_that_answers_must_be_the_one_that_was_dialled) {
-  const authority ca;
+  const test_authority ca;
   const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(ca, ca.node(3)));
   expect_in(q.dialler_hears(), "certificate of node 3 where node 2 was expected");
   EXPECT_GT(tls_failures(q.dialler, tls_failure::wrong_identity), 0u);
 }
 
 TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
-  const authority ca;
+  const test_authority ca;
   const quarrel q(credentials_of(ca, ca.client("ops")), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "certificate of client ops is not valid for node 1");
   expect_in(q.listener_tells(), "certificate of client ops is not valid for node 1");
@@ -141,7 +141,7 @@ TEST(tls_transport, a_client_certificate_never_speaks_for_a_node) {
 }
 
 TEST(tls_transport, nobody_is_a_peer_without_a_certificate) {
-  const authority ca;
+  const test_authority ca;
   const quarrel q(tls_credentials::trusting(ca.in_a_word()), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "it requires a certificate");
   expect_in(q.listener_tells(), "it has no certificate");
@@ -149,13 +149,13 @@ TEST(tls_transport, nobody_is_a_peer_without_a_certificate) {
 }
 
 TEST(tls_transport, a_node_speaks_for_itself_only) {
-  const authority ca;
+  const test_authority ca;
   const quarrel q(credentials_of(ca, ca.node(3)), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "certificate of node 3 is not valid for node 1");
 }
 
 TEST(tls_transport, nodes_of_two_authorities_do_not_meet) {
-  const authority ca, other;
+  const test_authority ca, other;
   const quarrel q(credentials_of(other, other.node(1)), credentials_of(ca, ca.node(2)));
   expect_in(q.dialler_hears(), "another authority");
   expect_in(q.listener_tells(), "another authority");
@@ -163,7 +163,7 @@ TEST(tls_transport, nodes_of_two_authorities_do_not_meet) {
 }
 
 TEST(tls_transport, without_tls_on_one_side_both_are_told) {
-  const authority ca;
+  const test_authority ca;
   const quarrel out(nullptr, credentials_of(ca, ca.node(2)));
   expect_in(out.dialler_hears(), "node 2 speaks TLS only");
   expect_in(out.listener_tells(), "it does not use TLS");
@@ -174,7 +174,7 @@ TEST(tls_transport, without_tls_on_one_side_both_are_told) {
 }
 
 TEST(tls_transport, the_same_reason_is_told_once_however_often_it_is_tried) {
-  const authority ca, other;
+  const test_authority ca, other;
   const quarrel q(credentials_of(ca, ca.node(1)), credentials_of(other, other.node(2)));
   auto& io = const_cast<loop&>(q.io);
   ASSERT_TRUE(run_until(io, [&q] { return tls_failures(q.dialler, tls_failure::untrusted) > 8; }));
@@ -183,7 +183,7 @@ TEST(tls_transport, the_same_reason_is_told_once_however_often_it_is_tried) {
 }
 
 TEST(tls_transport, a_stranger_that_says_nothing_is_closed_after_the_deadline) {
-  const authority ca;
+  const test_authority ca;
   loop io;
   auto config = with_tls(1, credentials_of(ca, ca.node(1)));
   config.handshake_timeout_ms = 30;
@@ -202,7 +202,7 @@ struct with_impostor {
       return key == noted ? routing::peer_standing::member : others;
     });
   }
-  authority ca;
+  test_authority ca;
   loop io;
   std::shared_ptr<tls_credentials> real = credentials_of(ca, ca.node(2));
   std::shared_ptr<tls_credentials> forged = credentials_of(ca, ca.node(2));
@@ -282,7 +282,7 @@ TEST(tls_transport, connections_end_when_their_key_is_replaced) {
 }
 
 TEST(tls_transport, new_certificates_serve_the_next_connection) {
-  const authority ca, next;
+  const test_authority ca, next;
   const files f;
   const auto one = ca.node(1), two = ca.node(2);
   const auto where = f.put(ca, one);

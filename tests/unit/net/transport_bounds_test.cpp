@@ -11,7 +11,7 @@ namespace {
 
 using namespace test;
 
-std::string peer_hello(std::uint64_t id, channel chan = channel::main) {
+std::string hello_bytes(std::uint64_t id, channel chan = channel::main) {
   hello h;
   h.role = peer_role::peer;
   h.chan = chan;
@@ -55,16 +55,16 @@ TEST(transport_bounds, as_many_clients_as_there_may_be_keep_no_member_out) {
   small_node a{l};
   for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2, channel::bulk)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(9)), errc::ok) << "one that joins is not known yet";
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2, channel::bulk)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(9)), errc::ok) << "one that joins is not known yet";
   EXPECT_EQ(a.net.counters().clients.get(), 2u);
 }
 
 TEST(transport_bounds, peers_take_no_clients_place) {
   loop l;
   small_node a{l};
-  for (std::uint64_t id = 2; id < 12; ++id) EXPECT_EQ(a.comes_and_hears(peer_hello(id)), errc::ok);
+  for (std::uint64_t id = 2; id < 12; ++id) EXPECT_EQ(a.comes_and_hears(hello_bytes(id)), errc::ok);
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::ok);
 }
 
@@ -74,7 +74,7 @@ TEST(transport_bounds, those_that_say_nothing_make_room_the_oldest_first) {
   for (int i = 0; i < 16; ++i) a.comes("");
   ASSERT_TRUE(run_until(l, [&] { return a.net.counters().accepted.get() == 16; }));
   EXPECT_EQ(a.closed(close_reason::crowded_out), 0u);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::crowded_out), 1u);
   ASSERT_TRUE(run_until(l, [&] { return a.guests[0]->ended(); }));
   EXPECT_FALSE(a.guests[1]->ended());
@@ -90,7 +90,7 @@ TEST(transport_bounds, refused_ones_that_do_not_leave_do_not_pile_up) {
   auto& s = a.comes(client_hello());
   ASSERT_TRUE(run_until(l, [&] { return s.ended(); }));
   EXPECT_TRUE(s.frames().empty()) << "closed without a word";
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   a.guests[2]->vanish();
   ASSERT_TRUE(run_until(l, [&] { return a.closed(close_reason::refused) == 2; }));
   EXPECT_EQ(a.comes_and_hears(client_hello()), errc::overloaded);
@@ -99,10 +99,10 @@ TEST(transport_bounds, refused_ones_that_do_not_leave_do_not_pile_up) {
 TEST(transport_bounds, a_member_has_two_connections_per_channel_and_a_third_closes_the_oldest) {
   loop l;
   small_node a{l};
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2, channel::bulk)), errc::ok);
-  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2, channel::bulk)), errc::ok);
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::replaced), 0u);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   EXPECT_EQ(a.closed(close_reason::replaced), 1u);
   EXPECT_FALSE(a.guests[0]->ended()) << "another channel";
   EXPECT_TRUE(a.guests[1]->ended());
@@ -113,11 +113,11 @@ TEST(transport_bounds, peers_that_are_no_members_are_few_and_keep_no_member_out)
   loop l;
   small_node a{l};
   for (std::uint64_t i = 0; i < 64; ++i)
-    EXPECT_EQ(a.comes_and_hears(peer_hello(100 + i)), errc::ok);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(200)), errc::overloaded);
-  EXPECT_EQ(a.comes_and_hears(peer_hello(2)), errc::ok);
+    EXPECT_EQ(a.comes_and_hears(hello_bytes(100 + i)), errc::ok);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::overloaded);
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(2)), errc::ok);
   a.net.set_peer(node_id{100}, address::loopback(1));
-  EXPECT_EQ(a.comes_and_hears(peer_hello(200)), errc::ok) << "one of them is a member now";
+  EXPECT_EQ(a.comes_and_hears(hello_bytes(200)), errc::ok) << "one of them is a member now";
 }
 
 std::string half_a_request(std::size_t size) {
@@ -131,7 +131,7 @@ TEST(transport_bounds, half_a_frame_of_a_client_has_a_deadline_and_that_of_a_pee
   c.frame_timeout_ms = 60;
   node a{l, c};
   stranger client{a.where}, peer{a.where}, idle{a.where};
-  peer.say(peer_hello(2) + half_a_request(1000));
+  peer.say(hello_bytes(2) + half_a_request(1000));
   idle.say(client_hello());
   client.say(client_hello() + half_a_request(1000));
   ASSERT_TRUE(run_until(l, [&] { return client.ended(); }));
@@ -174,7 +174,7 @@ TEST(transport_bounds, a_hello_in_two_parts_needs_none_of_the_memory_that_client
   node a{l, c};
   ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
   stranger peer{a.where};
-  const auto greeting = peer_hello(2);
+  const auto greeting = hello_bytes(2);
   peer.say(greeting.substr(0, greeting.size() - 3));
   run_for(l, 20 * ms);
   peer.say(greeting.substr(greeting.size() - 3));
@@ -193,7 +193,7 @@ TEST(transport_bounds,
     ASSERT_TRUE(budget.take(routing::inbound_use::half_frames, limits::MiB / 2));
     stranger client{a.where}, peer{a.where};
     client.say(client_hello());
-    peer.say(peer_hello(2));
+    peer.say(hello_bytes(2));
     ASSERT_TRUE(run_until(l, [&] { return a.seen.connected.size() == 2; }));
     const auto bytes =
         wire(*make_frame(frame_kind::command, priority::normal, pattern(3000), request_id{7}));

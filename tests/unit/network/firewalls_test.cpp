@@ -12,7 +12,7 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 /// Chains of a table, with the rest of each in one line.
-std::string table(const std::string& name, const std::vector<std::string>& chains) {
+std::string firewall_table(const std::string& name, const std::vector<std::string>& chains) {
   std::string out = "table " + name + " {\n";
   for (const auto& chain : chains) {
     out += "\tchain " + chain.substr(0, chain.find(' ')) + " {\n\t\t";
@@ -36,8 +36,8 @@ TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
       "accept;|ct state { established, related } accept|iifname \"lo\" accept|jump ZONES|";
   const auto reject = "reject with icmpx admin-prohibited";
   const auto like_firewalld = [&](const std::string& in_zone) {
-    return table("inet firewalld", {input + zones + reject, forward + zones + reject,
-                                    "ZONES " + in_zone + "goto public", "public accept"});
+    return firewall_table("inet firewalld", {input + zones + reject, forward + zones + reject,
+                                             "ZONES " + in_zone + "goto public", "public accept"});
   };
   EXPECT_THAT(said_of(like_firewalld("")), IsEmpty()) << "its zone lets all in";
   auto shut = like_firewalld("");
@@ -54,12 +54,12 @@ TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
 TEST(firewalls, ufw_is_opened_by_its_own_commands) {
   const std::string head = "# Warning: table ip filter is managed by iptables-nft, do not touch!\n";
   const auto of = [&](const std::string& user) {
-    return head +
-           table("ip filter",
-                 {input + "drop;|counter packets 7 bytes 9 jump ufw-user-input",
-                  forward + "drop;|counter packets 0 bytes 0 jump ufw-user-forward",
-                  "ufw-user-input udp sport 67 udp dport 68 counter packets 0 bytes 0 accept" +
-                      user});
+    return head + firewall_table(
+                      "ip filter",
+                      {input + "drop;|counter packets 7 bytes 9 jump ufw-user-input",
+                       forward + "drop;|counter packets 0 bytes 0 jump ufw-user-forward",
+                       "ufw-user-input udp sport 67 udp dport 68 counter packets 0 bytes 0 accept" +
+                           user});
   };
   EXPECT_THAT(said_of(of("")), ElementsAre(AllOf(HasSubstr("`ufw allow in on bxt+`"),
                                                  HasSubstr("`ufw allow 4789/udp`")),
@@ -72,7 +72,7 @@ TEST(firewalls, ufw_is_opened_by_its_own_commands) {
 TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
   const auto of = [](const std::string& rules) {
     const std::vector chains{forward + "drop;|oifname \"bx*\" accept" + rules};
-    return table("ip filter", chains);
+    return firewall_table("ip filter", chains);
   };
   const auto said = [&](const std::string& rules) {
     return complaints_about(wall_in(of(rules)).value(), {}, {"br0"});
@@ -85,10 +85,10 @@ TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
 
 TEST(firewalls, what_only_counts_logs_or_is_about_others_is_no_end) {
   const auto fate_of = [&](const std::string& rules) {
-    return wall_in(table("ip mine", {forward + "accept;|" + rules,
-                                     "logged log prefix \"a drop \" "
-                                     "level info|counter packets 1 bytes 2 drop",
-                                     "here fib daddr type local return|drop"}))
+    return wall_in(firewall_table("ip mine", {forward + "accept;|" + rules,
+                                              "logged log prefix \"a drop \" "
+                                              "level info|counter packets 1 bytes 2 drop",
+                                              "here fib daddr type local return|drop"}))
         .has_value();
   };
   EXPECT_FALSE(fate_of("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
@@ -98,7 +98,7 @@ TEST(firewalls, what_only_counts_logs_or_is_about_others_is_no_end) {
   EXPECT_TRUE(fate_of("log prefix \"end: \" drop"));
   EXPECT_FALSE(wall_in("Error: No such file or directory\n"));
   EXPECT_FALSE(wall_in(""));
-  EXPECT_FALSE(wall_in(table("ip loop", {forward + "accept;|jump a", "a jump a"})));
+  EXPECT_FALSE(wall_in(firewall_table("ip loop", {forward + "accept;|jump a", "a jump a"})));
 }
 
 }  // namespace

@@ -16,7 +16,8 @@ namespace {
 constexpr std::uint64_t ms = 1'000'000;
 constexpr auto chunk_bytes = chunk_max_bytes;
 
-std::shared_ptr<const snapshot> make(std::size_t bytes, std::uint64_t index = 7, char salt = 'a') {
+std::shared_ptr<const snapshot> make_snapshot(std::size_t bytes, std::uint64_t index = 7,
+                                              char salt = 'a') {
   std::string text;
   text.reserve(bytes);
   while (text.size() < bytes) text.append(std::to_string(text.size())).append(500, salt);
@@ -34,7 +35,7 @@ struct trip {
   std::uint64_t now = 0;
   std::uint64_t bytes_sent = 0;
 
-  explicit trip(std::size_t bytes) : what(make(bytes)), sender(what, 0) {}
+  explicit trip(std::size_t bytes) : what(make_snapshot(bytes)), sender(what, 0) {}
 
   std::size_t send() {
     std::size_t n = 0;
@@ -141,7 +142,8 @@ TEST(chunks, a_restarted_sender_goes_on_from_what_the_receiver_has) {
   t.send();
   for (int i = 0; i < 10; ++i) t.deliver_one();
   t.wire.clear();
-  t.sender = snapshot_sender(make(20 * chunk_bytes), t.now);  // the same bytes, read from a disk
+  t.sender =
+      snapshot_sender(make_snapshot(20 * chunk_bytes), t.now);  // the same bytes, read from a disk
   t.run();
   t.expect_whole();
   EXPECT_EQ(t.bytes_sent, (1 + 16 + 1 + 9) * chunk_bytes) << "its first chunk is the only extra";
@@ -176,8 +178,9 @@ TEST(chunks, a_receiver_that_lost_everything_gets_everything) {
 }
 
 TEST(chunks, what_is_kept_of_another_snapshot_is_not_continued) {
-  const auto first = make(4 * chunk_bytes, 7, 'a');
-  const auto second = make(4 * chunk_bytes, 7, 'b');  // other bytes under the same index and term
+  const auto first = make_snapshot(4 * chunk_bytes, 7, 'a');
+  const auto second =
+      make_snapshot(4 * chunk_bytes, 7, 'b');  // other bytes under the same index and term
   ASSERT_NE(name_of(*first), name_of(*second));
   snapshot_receiver r;
   (void)r.take(name_of(*first), {0, first->data.size(), first->data.sub(0, 2 * chunk_bytes)});
@@ -191,11 +194,11 @@ TEST(chunks, what_is_kept_of_another_snapshot_is_not_continued) {
 }
 
 TEST(chunks, a_name_sees_the_end_and_samples_of_large_data) {
-  const auto data = make(30 * chunk_bytes);
+  const auto data = make_snapshot(30 * chunk_bytes);
   auto other = std::string{data->data.text()};
   other.back() ^= 1;
   EXPECT_NE(name_of(*data), name_of({data->index, data->term, {}, slice::copy_of(other)}));
-  EXPECT_EQ(name_of(*data), name_of(*make(30 * chunk_bytes)));
+  EXPECT_EQ(name_of(*data), name_of(*make_snapshot(30 * chunk_bytes)));
 }
 
 TEST(chunks, without_progress_for_long_it_is_given_up_and_with_progress_never) {
@@ -261,7 +264,7 @@ TEST(snapshots_out, at_a_limited_rate_followers_take_turns_snapshot_by_snapshot)
   std::uint64_t index = 7;
   const auto wants_one = [&](node_id follower) {
     message m{message_type::snapshot, node_id{1}, follower};
-    m.snapshot = make(3 * chunk_bytes, ++index, 'a');
+    m.snapshot = make_snapshot(3 * chunk_bytes, ++index, 'a');
     EXPECT_TRUE(out.start(std::move(m), now));
   };
   for (const std::uint64_t id : {2, 3, 4}) wants_one(node_id{id});

@@ -10,9 +10,9 @@
 namespace blixard::raft {
 namespace {
 
-class dice {
+class codec_dice {
  public:
-  explicit dice(std::uint64_t seed) : state_(seed) {}
+  explicit codec_dice(std::uint64_t seed) : state_(seed) {}
   std::uint64_t next() {
     state_ = state_ * 6364136223846793005ULL + 1442695040888963407ULL;
     return state_ >> 16;
@@ -25,19 +25,19 @@ class dice {
   std::uint64_t state_;
 };
 
-slice bytes_of(dice& d, std::size_t size) {
+slice bytes_of(codec_dice& d, std::size_t size) {
   std::string s(size, '\0');
   for (char& c : s) c = static_cast<char>(d.next());
   return slice::copy_of(std::string_view{s});
 }
 
-std::vector<node_id> random_ids(dice& d) {
+std::vector<node_id> random_ids(codec_dice& d) {
   std::vector<node_id> out;
   for (std::uint64_t n = d.below(4); n > 0; --n) out.emplace_back(d.number());
   return out;
 }
 
-message random_message(dice& d) {
+message random_message(codec_dice& d) {
   message m;
   m.type = static_cast<message_type>(d.below(message_type_count));
   m.from = node_id{d.number()};
@@ -160,7 +160,7 @@ void expect_same(const message& a, const message& b) {
 }
 
 TEST(codec, what_protobuf_reads_is_what_was_encoded) {
-  dice d(1);
+  codec_dice d(1);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
     const slice body = encoded(m);
@@ -172,7 +172,7 @@ TEST(codec, what_protobuf_reads_is_what_was_encoded) {
 }
 
 TEST(codec, what_protobuf_writes_is_read_the_same) {
-  dice d(2);
+  codec_dice d(2);
   for (int i = 0; i < 3000; ++i) {
     const message m = random_message(d);
     const slice body = encoded(m);
@@ -193,7 +193,7 @@ TEST(codec, large_data_is_neither_copied_out_nor_in) {
   m.type = message_type::append;
   m.log_index = log_index{7};
   const slice small = slice::copy_of(std::string_view{"small"});
-  dice d(3);
+  codec_dice d(3);
   const slice large = bytes_of(d, codec_inline_max_bytes + 1);
   m.entries = {{term{1}, log_index{8}, entry_kind::normal, small},
                {term{1}, log_index{9}, entry_kind::normal, large},
@@ -210,7 +210,7 @@ TEST(codec, large_data_is_neither_copied_out_nor_in) {
 }
 
 TEST(codec, fills_a_buffer_of_the_caller) {
-  dice d(4);
+  codec_dice d(4);
   const message m = random_message(d);
   auto head = buffer::make(head_size(m));
   std::vector<slice> pieces;
@@ -220,7 +220,7 @@ TEST(codec, fills_a_buffer_of_the_caller) {
 
 // What a leader says at one moment: several messages, some with the same entries.
 TEST(codec, entries_that_several_followers_need_are_assembled_once) {
-  dice d(5);
+  codec_dice d(5);
   message m;
   m.type = message_type::append;
   m.term = term{3};
@@ -253,7 +253,7 @@ TEST(codec, entries_that_several_followers_need_are_assembled_once) {
 }
 
 TEST(codec, what_an_encoder_makes_is_what_encode_makes) {
-  dice d(6);
+  codec_dice d(6);
   encoder e;
   for (int moment = 0; moment < 300; ++moment) {
     message m = random_message(d);
@@ -346,7 +346,7 @@ TEST(codec, unknown_fields_are_skipped) {
 // Whatever comes in: no crash, nothing read outside the body (address sanitizer), and whatever is
 // accepted is also accepted by Protobuf with the same content.
 TEST(codec, damaged_messages_are_refused_or_mean_what_protobuf_says) {
-  dice d(5);
+  codec_dice d(5);
   int accepted = 0;
   for (int i = 0; i < 40'000; ++i) {
     std::string s(encoded(random_message(d)).text());
@@ -379,7 +379,7 @@ TEST(codec, damaged_messages_are_refused_or_mean_what_protobuf_says) {
 }
 
 TEST(codec, every_truncation_of_a_message_is_handled) {
-  dice d(6);
+  codec_dice d(6);
   for (int i = 0; i < 50; ++i) {
     const slice body = encoded(random_message(d));
     for (std::size_t n = 0; n < body.size(); ++n) {

@@ -8,9 +8,9 @@
 namespace blixard::raft {
 namespace {
 
-using voters = std::vector<std::uint64_t>;
+using voter_ids = std::vector<std::uint64_t>;
 
-conf_state conf_of(const voters& in, const voters& out) {
+conf_state conf_of(const voter_ids& in, const voter_ids& out) {
   conf_state c;
   for (const auto v : in) c.voters.emplace_back(v);
   for (const auto v : out) c.outgoing.emplace_back(v);
@@ -18,8 +18,8 @@ conf_state conf_of(const voters& in, const voters& out) {
 }
 
 struct index_case {
-  voters in;
-  voters out;
+  voter_ids in;
+  voter_ids out;
   std::map<std::uint64_t, std::uint64_t> acked;
   std::uint64_t expected;
 };
@@ -60,8 +60,8 @@ TEST(quorum, more_voters_than_the_small_buffer_holds) {
 }
 
 struct vote_case {
-  voters in;
-  voters out;
+  voter_ids in;
+  voter_ids out;
   std::map<std::uint64_t, bool> votes;
   vote_result expected;
 };

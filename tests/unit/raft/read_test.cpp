@@ -6,7 +6,7 @@
 namespace blixard::raft::test {
 namespace {
 
-cluster_options plain(bool lease = false) {
+cluster_options read_options(bool lease = false) {
   return {{1, 2, 3}, {}, [=](config& c) {
             c.prevote = true;
             c.check_quorum = true;
@@ -21,7 +21,7 @@ std::vector<std::uint64_t> contexts(const cluster& c, std::uint64_t id) {
 }
 
 TEST(reads, are_answered_with_the_commit_index_after_one_quorum_round) {
-  cluster c(plain());
+  cluster c(read_options());
   c.elect(1);
   const log_index index = c.propose(1, "x");
   c.settle();
@@ -34,7 +34,7 @@ TEST(reads, are_answered_with_the_commit_index_after_one_quorum_round) {
 }
 
 TEST(reads, that_wait_together_share_one_round) {
-  cluster c(plain());
+  cluster c(read_options());
   c.elect(1);
   c.settle();
   for (std::uint64_t ctx = 1; ctx <= 50; ++ctx) ASSERT_TRUE(c.at(1).read_index(ctx));
@@ -45,7 +45,7 @@ TEST(reads, that_wait_together_share_one_round) {
 }
 
 TEST(reads, of_a_leader_cut_off_are_never_answered) {
-  cluster c(plain());
+  cluster c(read_options());
   c.elect(1);
   c.isolate(1);
   ASSERT_TRUE(c.at(1).read_index(1));
@@ -56,7 +56,7 @@ TEST(reads, of_a_leader_cut_off_are_never_answered) {
 }
 
 TEST(reads, do_not_accept_acknowledgements_of_earlier_rounds) {
-  cluster c(plain());
+  cluster c(read_options());
   c.elect(1);
   ASSERT_TRUE(c.at(1).read_index(1));
   c.drain(1);
@@ -75,7 +75,7 @@ TEST(reads, do_not_accept_acknowledgements_of_earlier_rounds) {
 }
 
 TEST(reads, before_the_first_commit_of_the_term_wait_for_it) {
-  cluster c(plain());
+  cluster c(read_options());
   (void)c.at(1).campaign();
   c.drop = [](const message& m) { return m.type == message_type::append; };
   c.settle();
@@ -107,7 +107,7 @@ TEST(reads, of_a_single_voter_wait_for_an_entry_of_its_term_and_then_need_nobody
 }
 
 TEST(reads, of_a_follower_go_to_the_leader_and_back) {
-  cluster c(plain());
+  cluster c(read_options());
   EXPECT_EQ(c.at(2).read_index(1).error(), refusal::no_leader);
   c.elect(1);
   ASSERT_TRUE(c.at(2).read_index(42));
@@ -117,7 +117,7 @@ TEST(reads, of_a_follower_go_to_the_leader_and_back) {
 }
 
 TEST(reads, asked_again_by_a_follower_are_not_answered_by_the_first_answer) {
-  cluster c(plain());
+  cluster c(read_options());
   c.elect(1);
   c.settle();
   ASSERT_TRUE(c.at(2).read_index(5));
@@ -139,7 +139,7 @@ TEST(reads, asked_again_by_a_follower_are_not_answered_by_the_first_answer) {
 }
 
 TEST(lease_reads, are_answered_at_once_while_the_lease_lasts) {
-  cluster c(plain(true));
+  cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
   ASSERT_TRUE(c.at(1).read_index(1));
@@ -161,7 +161,7 @@ TEST(lease_reads, are_answered_at_once_while_the_lease_lasts) {
 
 // An acknowledgement does not say which sending of an entry it is for.
 TEST(lease_reads, are_not_prolonged_by_a_late_acknowledgement_of_what_was_sent_again) {
-  cluster c(plain(true));
+  cluster c(read_options(true));
   c.elect(1);
   std::vector<message> late;
   c.drop = [&](const message& m) {
@@ -187,7 +187,7 @@ TEST(lease_reads, are_not_prolonged_by_a_late_acknowledgement_of_what_was_sent_a
 }
 
 TEST(lease_reads, have_run_out_after_time_in_which_nobody_could_tick) {
-  cluster c(plain(true));
+  cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
   const auto asked = [&](std::uint64_t context) {
@@ -207,7 +207,7 @@ TEST(lease_reads, have_run_out_after_time_in_which_nobody_could_tick) {
 }
 
 TEST(lease_reads, a_promise_is_kept_through_ticks_that_are_skipped) {
-  cluster c(plain(true));
+  cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
   c.isolate(1);
@@ -220,7 +220,7 @@ TEST(lease_reads, a_promise_is_kept_through_ticks_that_are_skipped) {
 // Whether a leader may trust an answer is said in the answer, so it matters not who else is
 // configured how.
 cluster_options leases_on_1_only(std::uint32_t promised_by_the_others) {
-  cluster_options o = plain();
+  cluster_options o = read_options();
   o.tune = [=, tune = o.tune](config& k) {
     tune(k);
     if (k.id == node_id{1}) k.reads = read_mode::lease;
@@ -259,7 +259,7 @@ TEST(lease_reads, last_as_long_as_the_followers_promise_whatever_reads_they_make
 }
 
 TEST(lease_reads, bind_a_restarted_follower_for_what_any_former_life_may_have_promised) {
-  cluster_options o = plain();
+  cluster_options o = read_options();
   o.tune = [tune = o.tune](config& k) {
     tune(k);
     k.promise_ticks = 5;
@@ -282,7 +282,7 @@ TEST(lease_reads, bind_a_restarted_follower_for_what_any_former_life_may_have_pr
 }
 
 TEST(lease_reads, end_for_the_term_once_leadership_was_offered) {
-  cluster c(plain(true));
+  cluster c(read_options(true));
   c.elect(1);
   c.tick_all(2);
   c.drop = [](const message& m) { return m.type == message_type::timeout_now; };
@@ -297,7 +297,7 @@ TEST(lease_reads, end_for_the_term_once_leadership_was_offered) {
 }
 
 TEST(lease_reads, bind_followers_that_restart_or_campaign_early) {
-  cluster_options o = plain(true);
+  cluster_options o = read_options(true);
   const auto tune = o.tune;
   o.tune = [tune](config& k) {
     tune(k);

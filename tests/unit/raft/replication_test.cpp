@@ -8,7 +8,7 @@
 namespace blixard::raft::test {
 namespace {
 
-cluster_options plain(std::function<void(config&)> tune = {}) {
+cluster_options tuned_options(std::function<void(config&)> tune = {}) {
   return {{1, 2, 3}, {}, [tune](config& c) {
             c.prevote = false;
             c.check_quorum = false;
@@ -36,12 +36,12 @@ message append_from(std::uint64_t from, std::uint64_t to, term t, log_index prev
   return m;
 }
 
-entry make(std::uint64_t t, std::uint64_t i, const std::string& data = "x") {
+entry make_entry(std::uint64_t t, std::uint64_t i, const std::string& data = "x") {
   return {term{t}, log_index{i}, entry_kind::normal, text(data)};
 }
 
 TEST(replication, an_entry_commits_once_a_majority_has_it_and_all_apply_it) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.isolate(3);
   const log_index index = c.propose(1, "x");
@@ -56,7 +56,7 @@ TEST(replication, an_entry_commits_once_a_majority_has_it_and_all_apply_it) {
 }
 
 TEST(replication, the_commit_index_reaches_followers_without_a_heartbeat) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   const log_index index = c.propose(1, "x");
   c.settle();
@@ -66,7 +66,7 @@ TEST(replication, the_commit_index_reaches_followers_without_a_heartbeat) {
 // The leader says what is committed with the output that commits it, and a follower believes it
 // when it comes: neither its own disk nor that of the slower one is waited for.
 TEST(replication, the_commit_index_takes_half_a_round_trip_whatever_the_followers_disks_do) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   const log_index index = c.propose(1, "x");
   c.take(1);
@@ -106,7 +106,7 @@ log_index commit_on_the_others(cluster& c) {
 }
 
 TEST(replication, the_leader_sends_before_its_own_disk_and_commits_on_the_others) {
-  cluster c(plain());
+  cluster c(tuned_options());
   const log_index index = commit_on_the_others(c);
   EXPECT_EQ(c.at(1).commit(), index);
   EXPECT_LT(c.at(1).status().stable, index);
@@ -114,7 +114,7 @@ TEST(replication, the_leader_sends_before_its_own_disk_and_commits_on_the_others
 }
 
 TEST(replication, a_state_machine_that_outlives_the_process_waits_for_this_disk) {
-  cluster c(plain([](config& k) { k.commit_persisted = true; }));
+  cluster c(tuned_options([](config& k) { k.commit_persisted = true; }));
   const log_index index = commit_on_the_others(c);
   EXPECT_EQ(c.at(1).commit(), index);
   EXPECT_TRUE(c.texts(1).empty());
@@ -123,7 +123,7 @@ TEST(replication, a_state_machine_that_outlives_the_process_waits_for_this_disk)
 }
 
 TEST(replication, a_notice_of_a_commit_index_is_not_answered_and_a_question_is) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.isolate(3);
   const auto answers_to = [&](message m) {
     const std::size_t before = count(c, message_type::append_resp, 1);
@@ -136,7 +136,8 @@ TEST(replication, a_notice_of_a_commit_index_is_not_answered_and_a_question_is) 
     m.notice = notice;
     return m;
   };
-  EXPECT_EQ(answers_to(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 2), make(2, 3)})),
+  EXPECT_EQ(answers_to(append_from(1, 2, term{2}, log_index{1}, term{1},
+                                   {make_entry(2, 2), make_entry(2, 3)})),
             1u);
   EXPECT_EQ(answers_to(commit(2, true)), 0u);
   EXPECT_EQ(answers_to(commit(3, true)), 0u);
@@ -145,7 +146,7 @@ TEST(replication, a_notice_of_a_commit_index_is_not_answered_and_a_question_is) 
 }
 
 TEST(replication, proposals_form_one_append_when_output_is_taken) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   for (int i = 0; i < 100; ++i) c.propose(1, "x");
   c.take(1);
@@ -154,7 +155,7 @@ TEST(replication, proposals_form_one_append_when_output_is_taken) {
 }
 
 TEST(replication, appends_are_cut_by_bytes_and_one_entry_always_fits) {
-  cluster c(plain([](config& k) { k.max_msg_bytes = 4; }));
+  cluster c(tuned_options([](config& k) { k.max_msg_bytes = 4; }));
   c.elect(1);
   for (const char* s : {"aa", "bb", "cc", "toolong", "d"}) c.propose(1, s);
   c.take(1);
@@ -165,7 +166,7 @@ TEST(replication, appends_are_cut_by_bytes_and_one_entry_always_fits) {
 }
 
 TEST(replication, an_acknowledgement_waits_for_the_followers_disk) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.propose(1, "x");
   c.drain(1);
@@ -178,8 +179,8 @@ TEST(replication, an_acknowledgement_waits_for_the_followers_disk) {
 }
 
 TEST(replication, an_append_behind_a_gap_is_rejected_with_a_hint) {
-  cluster c(plain());
-  (void)c.at(2).step(append_from(1, 2, term{2}, log_index{9}, term{2}, {make(2, 10)}));
+  cluster c(tuned_options());
+  (void)c.at(2).step(append_from(1, 2, term{2}, log_index{9}, term{2}, {make_entry(2, 10)}));
   c.drain(2);
   ASSERT_EQ(c.network.size(), 1u);
   const message& r = c.network.front();
@@ -190,27 +191,29 @@ TEST(replication, an_append_behind_a_gap_is_rejected_with_a_hint) {
 }
 
 TEST(replication, conflicting_entries_are_replaced_and_repeated_ones_change_nothing) {
-  cluster c(plain());
+  cluster c(tuned_options());
   core& n = c.at(2);
   const auto old = [&] {
     return append_from(1, 2, term{2}, log_index{1}, term{1},
-                       {make(2, 2, "a"), make(2, 3, "b"), make(2, 4, "c")});
+                       {make_entry(2, 2, "a"), make_entry(2, 3, "b"), make_entry(2, 4, "c")});
   };
   (void)n.step(old());
-  (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 2, "a")}));
+  (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(2, 2, "a")}));
   EXPECT_EQ(n.log().last(), log_index{4}) << "a shorter repetition must not cut the log";
-  (void)n.step(append_from(3, 2, term{3}, log_index{2}, term{2}, {make(3, 3, "z")}));
+  (void)n.step(append_from(3, 2, term{3}, log_index{2}, term{2}, {make_entry(3, 3, "z")}));
   EXPECT_EQ(n.log().last(), log_index{3});
   EXPECT_EQ(n.log().at(log_index{3}).data.text(), "z");
 }
 
 TEST(replication, an_overwritten_entry_is_not_stable_when_its_old_write_is_acknowledged) {
-  cluster c(plain());
+  cluster c(tuned_options());
   core& n = c.at(2);
-  (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 2), make(2, 3)}));
+  (void)n.step(
+      append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(2, 2), make_entry(2, 3)}));
   c.take(2);
   const persist_seq first = c.nodes.at(2).newest;
-  (void)n.step(append_from(3, 2, term{3}, log_index{2}, term{2}, {make(3, 3), make(3, 4)}));
+  (void)n.step(
+      append_from(3, 2, term{3}, log_index{2}, term{2}, {make_entry(3, 3), make_entry(3, 4)}));
   c.take(2);
   const persist_seq second = c.nodes.at(2).newest;
   c.sync_through(2, first);
@@ -222,16 +225,16 @@ TEST(replication, an_overwritten_entry_is_not_stable_when_its_old_write_is_ackno
 }
 
 TEST(replication, a_divergent_tail_costs_a_probe_per_term_not_per_entry) {
-  cluster c(plain());
+  cluster c(tuned_options());
   // Node 2 has a long tail of terms 2..6, node 1 one of 7; they share entry 1 only.
   std::vector<entry> tail;
   std::uint64_t index = 2;
   for (std::uint64_t t = 2; t <= 6; ++t)
-    for (int i = 0; i < 20'000; ++i) tail.push_back(make(t, index++));
+    for (int i = 0; i < 20'000; ++i) tail.push_back(make_entry(t, index++));
   (void)c.at(2).step(append_from(3, 2, term{6}, log_index{1}, term{1}, tail));
   tail.clear();
   index = 2;
-  for (int i = 0; i < 150'000; ++i) tail.push_back(make(7, index++));
+  for (int i = 0; i < 150'000; ++i) tail.push_back(make_entry(7, index++));
   (void)c.at(1).step(append_from(3, 1, term{7}, log_index{1}, term{1}, tail));
   c.drain(1);
   c.drain(2);
@@ -253,12 +256,12 @@ TEST(replication, a_divergent_tail_costs_a_probe_per_term_not_per_entry) {
 TEST(replication, a_tail_of_100000_entries_needs_no_more_probes_than_it_has_terms) {
   constexpr std::uint64_t terms = 10;
   constexpr int per_term = 10'000;
-  cluster c(plain());
+  cluster c(tuned_options());
   const auto tail_of = [](std::uint64_t first_term) {
     std::vector<entry> tail;
     std::uint64_t index = 2;
     for (std::uint64_t t = 0; t < terms; ++t)
-      for (int i = 0; i < per_term; ++i) tail.push_back(make(first_term + 2 * t, index++));
+      for (int i = 0; i < per_term; ++i) tail.push_back(make_entry(first_term + 2 * t, index++));
     return tail;
   };
   (void)c.at(2).step(append_from(3, 2, term{20}, log_index{1}, term{1}, tail_of(2)));
@@ -281,7 +284,7 @@ TEST(replication, a_tail_of_100000_entries_needs_no_more_probes_than_it_has_term
 }
 
 TEST(replication, lost_appends_are_repeated_after_a_heartbeat) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.drop = [](const message& m) { return m.type == message_type::append; };
   const log_index index = c.propose(1, "x");
@@ -293,7 +296,7 @@ TEST(replication, lost_appends_are_repeated_after_a_heartbeat) {
 }
 
 TEST(replication, a_full_window_stops_entries_but_not_the_commit_index) {
-  cluster c(plain([](config& k) { k.max_inflight_msgs = 2; }));
+  cluster c(tuned_options([](config& k) { k.max_inflight_msgs = 2; }));
   c.elect(1);
   std::deque<message> held;  // what node 3 would have got, and answered
   for (int i = 0; i < 5; ++i) {
@@ -312,7 +315,7 @@ TEST(replication, a_full_window_stops_entries_but_not_the_commit_index) {
 
 // Nothing from 3 comes back, so its window stays full; what it is told still moves.
 TEST(replication, a_full_window_still_moves_by_empty_appends) {
-  cluster c(plain([](config& k) { k.max_inflight_msgs = 2; }));
+  cluster c(tuned_options([](config& k) { k.max_inflight_msgs = 2; }));
   c.elect(1);
   c.settle();
   c.drop = [](const message& m) {
@@ -336,7 +339,7 @@ TEST(replication, a_full_window_still_moves_by_empty_appends) {
 }
 
 TEST(replication, the_window_is_bounded_by_bytes_too) {
-  cluster c(plain([](config& k) { k.max_inflight_bytes = 10; }));
+  cluster c(tuned_options([](config& k) { k.max_inflight_bytes = 10; }));
   c.elect(1);
   for (int i = 0; i < 5; ++i) {
     c.propose(1, "123456");
@@ -348,7 +351,7 @@ TEST(replication, the_window_is_bounded_by_bytes_too) {
 }
 
 TEST(replication, too_much_uncommitted_data_is_refused_until_it_commits) {
-  cluster c(plain([](config& k) { k.max_uncommitted_bytes = 10; }));
+  cluster c(tuned_options([](config& k) { k.max_uncommitted_bytes = 10; }));
   c.elect(1);
   c.propose(1, "this one is too long but the first always fits");
   EXPECT_EQ(c.at(1).propose(text("x")).error(), refusal::dropped);
@@ -368,7 +371,7 @@ void settle_without_disk_of_1(cluster& c) {
 
 // Each entry costs the memory of its place, too.
 cluster_options with_unsynced_entries(std::uint64_t entries) {
-  return plain([=](config& k) { k.max_unsynced_bytes = entries * (sizeof(entry) + 1); });
+  return tuned_options([=](config& k) { k.max_unsynced_bytes = entries * (sizeof(entry) + 1); });
 }
 
 TEST(replication, a_leader_takes_no_more_than_its_own_disk_may_be_behind) {
@@ -415,7 +418,7 @@ TEST(replication, a_leader_whose_disk_the_others_need_stays) {
 }
 
 TEST(replication, committed_entries_come_in_portions_and_never_twice) {
-  cluster c(plain([](config& k) { k.max_committed_bytes = 5; }));
+  cluster c(tuned_options([](config& k) { k.max_committed_bytes = 5; }));
   c.elect(1);
   for (int i = 0; i < 10; ++i) c.propose(1, "abc");
   c.settle();
@@ -424,7 +427,7 @@ TEST(replication, committed_entries_come_in_portions_and_never_twice) {
 
 TEST(replication, entries_of_an_earlier_term_commit_only_with_one_of_the_own_term) {
   // Raft figure 8: a majority holds an entry of an old term, which is still not committed by count.
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.drop = [](const message& m) { return m.type == message_type::append && m.to == node_id{3}; };
   c.isolate(2);
@@ -454,7 +457,7 @@ TEST(replication, entries_of_an_earlier_term_commit_only_with_one_of_the_own_ter
 }
 
 TEST(replication, a_follower_forwards_proposals_and_a_forwarded_one_is_not_forwarded_again) {
-  cluster c(plain());
+  cluster c(tuned_options());
   EXPECT_EQ(c.at(2).propose(text("x")).error(), refusal::no_leader);
   c.elect(1);
   EXPECT_EQ(c.at(2).propose(text("a")), log_index{});
@@ -470,7 +473,7 @@ TEST(replication, a_follower_forwards_proposals_and_a_forwarded_one_is_not_forwa
 }
 
 TEST(replication, without_forwarding_a_follower_names_no_index_but_the_leader) {
-  cluster c(plain([](config& k) { k.forward = false; }));
+  cluster c(tuned_options([](config& k) { k.forward = false; }));
   c.elect(1);
   EXPECT_EQ(c.at(2).propose(text("x")).error(), refusal::not_leader);
   EXPECT_EQ(c.at(2).lead(), node_id{1});
@@ -478,7 +481,7 @@ TEST(replication, without_forwarding_a_follower_names_no_index_but_the_leader) {
 
 // 2^64 - 1 has no next: what counts on from it would end in an assertion.
 TEST(replication, places_and_terms_that_no_log_can_have_are_refused) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   const std::uint64_t most = ~std::uint64_t{0};
   const auto refused = [&](message_type type, const std::function<void(message&)>& spoil) {
@@ -509,12 +512,12 @@ TEST(replication, places_and_terms_that_no_log_can_have_are_refused) {
 }
 
 TEST(replication, malformed_appends_are_refused_and_change_nothing) {
-  cluster c(plain());
+  cluster c(tuned_options());
   core& n = c.at(2);
   const auto step = [&](message m) { return n.step(std::move(m)).error(); };
-  EXPECT_EQ(step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 3)})),
+  EXPECT_EQ(step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(2, 3)})),
             refusal::invalid);
-  EXPECT_EQ(step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(3, 2)})),
+  EXPECT_EQ(step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(3, 2)})),
             refusal::invalid);
   EXPECT_EQ(step(append_from(1, 2, term{0}, log_index{1}, term{1}, {})), refusal::invalid);
   EXPECT_EQ(step(append_from(1, 3, term{2}, log_index{1}, term{1}, {})), refusal::invalid);
@@ -523,7 +526,7 @@ TEST(replication, malformed_appends_are_refused_and_change_nothing) {
 }
 
 TEST(snapshots, a_follower_behind_the_compacted_log_gets_one_and_catches_up) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.crash(3);
   for (int i = 0; i < 10; ++i) c.propose(1, "x");
@@ -539,10 +542,10 @@ TEST(snapshots, a_follower_behind_the_compacted_log_gets_one_and_catches_up) {
 }
 
 TEST(snapshots, one_whose_entry_is_in_the_log_keeps_the_tail) {
-  cluster c(plain());
+  cluster c(tuned_options());
   core& n = c.at(2);
-  (void)n.step(
-      append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 2), make(2, 3), make(2, 4)}));
+  (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1},
+                           {make_entry(2, 2), make_entry(2, 3), make_entry(2, 4)}));
   auto s = std::make_shared<snapshot>();
   s->index = log_index{3};
   s->term = term{2};
@@ -559,9 +562,10 @@ TEST(snapshots, one_whose_entry_is_in_the_log_keeps_the_tail) {
 }
 
 TEST(snapshots, an_acknowledgement_of_one_waits_for_the_disk_and_supersedes_the_log) {
-  cluster c(plain());
+  cluster c(tuned_options());
   core& n = c.at(2);
-  (void)n.step(append_from(1, 2, term{2}, log_index{1}, term{1}, {make(2, 2), make(2, 3)}));
+  (void)n.step(
+      append_from(1, 2, term{2}, log_index{1}, term{1}, {make_entry(2, 2), make_entry(2, 3)}));
   c.drain(2);
   c.network.clear();
   auto s = std::make_shared<snapshot>();
@@ -586,7 +590,7 @@ TEST(snapshots, an_acknowledgement_of_one_waits_for_the_disk_and_supersedes_the_
 }
 
 TEST(snapshots, a_failed_one_is_sent_again_only_after_the_peer_shows_life) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.crash(3);
   for (int i = 0; i < 3; ++i) c.propose(1, "x");
@@ -606,7 +610,7 @@ TEST(snapshots, a_failed_one_is_sent_again_only_after_the_peer_shows_life) {
 }
 
 TEST(snapshots, nobody_gets_one_while_away_and_the_newest_one_when_back) {
-  cluster c(plain([](config& k) {
+  cluster c(tuned_options([](config& k) {
     k.check_quorum = true;
     k.prevote = true;
     k.max_inflight_msgs = 2;
@@ -632,7 +636,7 @@ TEST(snapshots, nobody_gets_one_while_away_and_the_newest_one_when_back) {
 }
 
 TEST(restart, takes_up_term_vote_and_log_and_replays_from_applied) {
-  cluster c(plain());
+  cluster c(tuned_options());
   c.elect(1);
   c.propose(1, "x");
   c.settle();
@@ -654,7 +658,8 @@ TEST(restart, the_stored_commit_is_clamped_and_the_term_is_not_below_the_last_en
   boot->index = log_index{3};
   boot->term = term{1};
   boot->conf.voters = ids({1, 2, 3});
-  const disk_state beyond{{term{2}, node_id{2}, log_index{99}}, boot, {make(2, 4), make(5, 5)}};
+  const disk_state beyond{
+      {term{2}, node_id{2}, log_index{99}}, boot, {make_entry(2, 4), make_entry(5, 5)}};
   core a(k, beyond, log_index{3});
   EXPECT_EQ(a.commit(), log_index{5});
   EXPECT_EQ(a.current_term(), term{5});
@@ -666,7 +671,8 @@ TEST(restart, the_stored_commit_is_clamped_and_the_term_is_not_below_the_last_en
   const disk_state below{{term{2}, node_id{2}, log_index{1}}, boot, {}};
   core b(k, below, log_index{3});
   EXPECT_EQ(b.commit(), log_index{3});
-  core raised(k, {{term{5}, {}, log_index{3}}, boot, {make(2, 4), make(5, 5)}}, log_index{4});
+  core raised(k, {{term{5}, {}, log_index{3}}, boot, {make_entry(2, 4), make_entry(5, 5)}},
+              log_index{4});
   EXPECT_EQ(raised.commit(), log_index{4}) << "what was applied was committed";
 }
 
@@ -674,10 +680,10 @@ TEST(restart, impossible_disks_are_refused_by_name) {
   config k;
   k.id = node_id{1};
   EXPECT_TRUE(check_start(k, {}, {}));
-  EXPECT_FALSE(check_start(k, {{}, nullptr, {make(1, 2)}}, {})) << "gap after nothing";
-  EXPECT_FALSE(check_start(k, {{}, nullptr, {make(1, 1), make(1, 3)}}, {}));
-  EXPECT_FALSE(check_start(k, {{}, nullptr, {make(2, 1), make(1, 2)}}, {}));
-  EXPECT_FALSE(check_start(k, {{}, nullptr, {make(1, 1)}}, log_index{2}));
+  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 2)}}, {})) << "gap after nothing";
+  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 1), make_entry(1, 3)}}, {}));
+  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(2, 1), make_entry(1, 2)}}, {}));
+  EXPECT_FALSE(check_start(k, {{}, nullptr, {make_entry(1, 1)}}, log_index{2}));
   k.heartbeat_ticks = k.election_min_ticks;
   EXPECT_FALSE(check_start(k, {}, {}));
 }

@@ -26,7 +26,7 @@ pb::Command command_of(const std::string& line, frame_kind kind = frame_kind::co
   return out;
 }
 
-pb::Query query_of(const std::string& line, frame_kind kind) {
+pb::Query query_of_line(const std::string& line, frame_kind kind) {
   const auto r = build_line(line);
   EXPECT_TRUE(r) << line << ": " << r.error().message;
   pb::Query out;
@@ -62,22 +62,22 @@ TEST(build, kv_commands) {
   EXPECT_EQ(cas.expected(), "old");
   EXPECT_EQ(cas.value(), "new");
   EXPECT_EQ(command_of("kv delete k").kv_delete().key(), "k");
-  EXPECT_EQ(query_of("kv list a/ --limit 5", frame_kind::query).kv_list().limit(), 5u);
-  EXPECT_EQ(query_of("kv list", frame_kind::query).kv_list().prefix(), "");
+  EXPECT_EQ(query_of_line("kv list a/ --limit 5", frame_kind::query).kv_list().limit(), 5u);
+  EXPECT_EQ(query_of_line("kv list", frame_kind::query).kv_list().prefix(), "");
 }
 
 TEST(build, reads_are_linearizable_unless_stale_is_given) {
   for (const std::string line : {"kv get k", "kv list", "vm list", "vm show web", "vm explain web",
                                  "vm logs web", "node list", "node show 1", "cluster status"}) {
-    EXPECT_FALSE(query_of(line, frame_kind::query).stale()) << line;
-    EXPECT_TRUE(query_of(line + " --stale", frame_kind::local).stale()) << line;
+    EXPECT_FALSE(query_of_line(line, frame_kind::query).stale()) << line;
+    EXPECT_TRUE(query_of_line(line + " --stale", frame_kind::local).stale()) << line;
   }
 }
 
 TEST(build, what_is_about_one_node_is_asked_of_that_node) {
-  EXPECT_EQ(query_of("cluster digest --at 42", frame_kind::local).digest().index(), 42u);
-  EXPECT_EQ(query_of("metrics raft", frame_kind::local).metrics().filter(), "raft");
-  EXPECT_TRUE(query_of("cache stats", frame_kind::local).has_cache_stats());
+  EXPECT_EQ(query_of_line("cluster digest --at 42", frame_kind::local).digest().index(), 42u);
+  EXPECT_EQ(query_of_line("metrics raft", frame_kind::local).metrics().filter(), "raft");
+  EXPECT_TRUE(query_of_line("cache stats", frame_kind::local).has_cache_stats());
 }
 
 TEST(build, vm_create_fills_the_whole_spec) {
@@ -145,7 +145,7 @@ TEST(build, restart_and_stop_policy_and_what_a_disk_image_is_based_on) {
 
 TEST(build, lists_are_filtered_and_go_on_where_the_answer_before_ended) {
   const auto vms =
-      query_of(
+      query_of_line(
           "vm list --label tier=web --label !old --node 2 --phase running --phase failed --limit 7 "
           "--after default/web",
           frame_kind::query)
@@ -157,11 +157,11 @@ TEST(build, lists_are_filtered_and_go_on_where_the_answer_before_ended) {
   EXPECT_EQ(vms.limit(), 7u);
   EXPECT_EQ(vms.after(), "default/web");
   const auto nodes =
-      query_of("node list --label zone=a --limit 7 --after 3", frame_kind::query).node_list();
+      query_of_line("node list --label zone=a --limit 7 --after 3", frame_kind::query).node_list();
   EXPECT_EQ(nodes.after(), 3u);
   EXPECT_EQ(nodes.limit(), 7u);
   EXPECT_EQ(nodes.labels(0).key(), "zone");
-  EXPECT_EQ(query_of("kv list a/ --after a/7", frame_kind::query).kv_list().after(), "a/7");
+  EXPECT_EQ(query_of_line("kv list a/ --after a/7", frame_kind::query).kv_list().after(), "a/7");
 }
 
 TEST(build, a_disk_is_given_up_by_its_id_as_it_is_shown) {
@@ -226,7 +226,7 @@ TEST(build, vm_actions) {
 
 TEST(build, what_is_between_two_vms_is_asked_by_name_and_port) {
   const auto reach = [](const std::string& to) {
-    return query_of("vm explain web --reach " + to, frame_kind::query).vm_reach();
+    return query_of_line("vm explain web --reach " + to, frame_kind::query).vm_reach();
   };
   EXPECT_EQ(reach("db:5432").name(), "web");
   EXPECT_EQ(reach("db:5432").to(), "db");

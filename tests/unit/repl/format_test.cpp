@@ -11,15 +11,16 @@ namespace blixard::repl {
 namespace {
 
 using namespace test;
-using nlohmann::json;
+using unordered_json = nlohmann::json;
 using ::testing::HasSubstr;
 
 TEST(json_answer, ok_has_index_term_node_and_result) {
   auto a = good();
   a.mutable_kv()->set_version(3);
-  EXPECT_EQ(shown(a, "kv put k v"),
-            json::parse(R"({"op":"ok","index":91,"term":4,"node":1,"result":{"version":3}})"));
-  EXPECT_EQ(shown(a, "kv cas k a b")["result"], json::parse(R"({"version":3})"));
+  EXPECT_EQ(
+      shown(a, "kv put k v"),
+      unordered_json::parse(R"({"op":"ok","index":91,"term":4,"node":1,"result":{"version":3}})"));
+  EXPECT_EQ(shown(a, "kv cas k a b")["result"], unordered_json::parse(R"({"version":3})"));
 }
 
 TEST(json_answer, fields_stand_in_the_documented_order_on_one_line) {
@@ -32,13 +33,13 @@ TEST(json_answer, fields_stand_in_the_documented_order_on_one_line) {
 
 TEST(json_answer, ids_of_any_kind_are_echoed) {
   for (const std::string id : {"7", "\"seven\"", "null", "[1,{\"a\":2}]", "18446744073709551615"})
-    EXPECT_EQ(shown(good(), "kv delete k", id)["id"], json::parse(id)) << id;
+    EXPECT_EQ(shown(good(), "kv delete k", id)["id"], unordered_json::parse(id)) << id;
   EXPECT_FALSE(shown(good(), "kv delete k").contains("id"));
 }
 
 TEST(json_answer, a_failure_that_observed_the_state_has_an_index) {
   EXPECT_EQ(shown(failed(errc::conflict, 92), "kv cas k a b", "7"),
-            json::parse(R"({"id":7,"op":"fail","index":92,"term":4,"error":
+            unordered_json::parse(R"({"id":7,"op":"fail","index":92,"term":4,"error":
                 {"code":"conflict","message":"what happened","hint":"what to do"}})"));
   EXPECT_FALSE(shown(failed(errc::no_leader), "kv get k").contains("index"));
 }
@@ -56,7 +57,7 @@ TEST(json_answer, op_is_what_the_code_means_for_the_command) {
     EXPECT_EQ(op, outcome_of(code) == outcome::info ? "info" : "fail") << to_string(code);
   }
   const auto lost = render_json(result_of(make_error(errc::connection_lost, "gone")), nullptr);
-  EXPECT_EQ(json::parse(lost)["op"], "info");
+  EXPECT_EQ(unordered_json::parse(lost)["op"], "info");
 }
 
 TEST(json_answer, a_code_of_a_newer_node_and_bytes_that_are_no_answer_are_unknown_outcomes) {
@@ -73,10 +74,11 @@ TEST(json_shape, kv) {
   a.mutable_kv()->set_key("k");
   a.mutable_kv()->set_value("v");
   a.mutable_kv()->set_version(3);
-  EXPECT_EQ(shown(a, "kv get k")["result"], json::parse(R"({"key":"k","value":"v","version":3})"));
+  EXPECT_EQ(shown(a, "kv get k")["result"],
+            unordered_json::parse(R"({"key":"k","value":"v","version":3})"));
   auto done = good();
   done.mutable_done();
-  EXPECT_EQ(shown(done, "kv delete k")["result"], json::object());
+  EXPECT_EQ(shown(done, "kv delete k")["result"], unordered_json::object());
   done.set_message("a snapshot is taken");
   EXPECT_EQ(shown(done, "cluster snapshot")["result"]["text"], "a snapshot is taken");
   EXPECT_EQ(text_of(done, "cluster snapshot"), "a snapshot is taken\n");
@@ -84,7 +86,7 @@ TEST(json_shape, kv) {
   auto list = good();
   *list.mutable_kv_items()->add_items() = a.kv();
   EXPECT_EQ(shown(list, "kv list")["result"]["items"],
-            json::parse(R"([{"key":"k","value":"v","version":3}])"));
+            unordered_json::parse(R"([{"key":"k","value":"v","version":3}])"));
 }
 
 TEST(json_shape, bytes_that_are_not_text_come_as_base64_too) {
@@ -124,7 +126,7 @@ TEST(json_shape, vm) {
   auto none = good();
   none.mutable_vms();
   EXPECT_EQ(shown(none, "vm list")["result"],
-            json::parse(R"({"vms":[],"truncated":false,"next":""})"));
+            unordered_json::parse(R"({"vms":[],"truncated":false,"next":""})"));
 }
 
 TEST(json_shape, explain) {
@@ -138,7 +140,8 @@ TEST(json_shape, explain) {
   r->set_node(1);
   r->add_reasons("needs 4G of memory, 1G is free");
   d.set_fix("free 3G on node 1");
-  EXPECT_EQ(shown(a, "vm explain web")["result"], json::parse(R"({"name":"web","node":2,"index":91,
+  EXPECT_EQ(shown(a, "vm explain web")["result"],
+            unordered_json::parse(R"({"name":"web","node":2,"index":91,
       "candidates":[{"node":2,"score":0.75}],
       "rejected":[{"node":1,"reasons":["needs 4G of memory, 1G is free"]}],
       "fix":"free 3G on node 1"})"));
@@ -156,7 +159,7 @@ TEST(json_shape, nodes_and_status) {
   EXPECT_EQ(node["state"], "cordoned");
   EXPECT_EQ(node["capacity"]["vcpus"], 8);
   EXPECT_EQ(node["allocated"]["memory_bytes"], 1024);
-  EXPECT_EQ(node["labels"], json::object());
+  EXPECT_EQ(node["labels"], unordered_json::object());
   EXPECT_EQ(shown(a, "node show 2")["result"]["id"], 2);
 
   auto b = good();
@@ -191,13 +194,13 @@ TEST(json_shape, digest_caches_and_lines) {
   d.mutable_digest()->set_index(42);
   d.mutable_digest()->set_digest("00ff");
   EXPECT_EQ(shown(d, "cluster digest --at 42")["result"],
-            json::parse(R"({"index":42,"digest":"00ff"})"));
+            unordered_json::parse(R"({"index":42,"digest":"00ff"})"));
   auto c = good();
   c.mutable_caches()->add_caches()->set_name("summary");
   EXPECT_EQ(shown(c, "cache stats")["result"]["caches"][0]["name"], "summary");
   auto l = good();
   l.mutable_lines()->add_lines("one");
-  EXPECT_EQ(shown(l, "vm logs web")["result"], json::parse(R"({"lines":["one"]})"));
+  EXPECT_EQ(shown(l, "vm logs web")["result"], unordered_json::parse(R"({"lines":["one"]})"));
 }
 
 TEST(json_answer, a_refused_create_still_says_why_per_node) {
@@ -265,7 +268,8 @@ TEST(text, a_vm_shows_the_placement_that_was_asked_for_and_json_all_of_it) {
        {"pinned", "strategy", "requires", "affinity", "priority", "preempt"})
     EXPECT_EQ(plain.find(field), std::string::npos) << plain;
   EXPECT_EQ(shown(a, "vm show web")["result"]["placement"],
-            json::parse(R"({"strategy":"most_available","node":0,"require":[],"anti_affinity":"",
+            unordered_json::parse(
+                R"({"strategy":"most_available","node":0,"require":[],"anti_affinity":"",
                             "max_per_node":0,"soft":false,"spread":""})"));
 
   pb::Command command;
@@ -282,7 +286,7 @@ TEST(text, a_vm_shows_the_placement_that_was_asked_for_and_json_all_of_it) {
   EXPECT_THAT(text, HasSubstr("priority       700\n"));
   EXPECT_THAT(text, HasSubstr("preempted      never\n"));
   const auto vm = shown(a, "vm show web")["result"];
-  EXPECT_EQ(vm["placement"], json::parse(R"({"strategy":"round_robin","node":2,
+  EXPECT_EQ(vm["placement"], unordered_json::parse(R"({"strategy":"round_robin","node":2,
       "require":["zone=a","gpu","!old","disk!=hdd"],"anti_affinity":"db","max_per_node":2,
       "soft":true,"spread":""})"));
   EXPECT_EQ(vm["preemptible"], false);
@@ -322,7 +326,7 @@ TEST(json_shape, a_vms_history) {
   EXPECT_EQ(vm["crashes"], 2);
   EXPECT_EQ(vm["phase_ms"], 1'795'485'423'609);
   EXPECT_EQ(vm["retry_ms"], 1'795'485'433'609);
-  EXPECT_EQ(vm["gave_up"], json::parse("[3,1]"));
+  EXPECT_EQ(vm["gave_up"], unordered_json::parse("[3,1]"));
   EXPECT_EQ(vm["events"][0]["index"], 17);
   EXPECT_EQ(vm["events"][0]["time_ms"], 1'795'485'423'609);
   EXPECT_EQ(vm["events"].size(), 1U);
@@ -562,10 +566,10 @@ TEST(text, a_leader_with_the_released_program_is_who_the_level_waits_for) {
   a.set_node(2);
   a.mutable_status()->set_leader(2);
   EXPECT_THAT(text_of(a, "cluster status"), HasSubstr("until node 2 is updated\n"));
-  EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], json::parse("[2]"));
+  EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], unordered_json::parse("[2]"));
   a.mutable_status()->set_voters(5);  // which that program does not know
   EXPECT_THAT(text_of(a, "cluster status"), Not(HasSubstr("is updated")));
-  EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], json::array());
+  EXPECT_EQ(shown(a, "cluster status")["result"]["behind"], unordered_json::array());
 }
 
 TEST(text, cluster_status_says_why_a_member_does_not_vote) {
@@ -613,7 +617,7 @@ TEST(text, the_prompt_shows_node_role_and_term) {
 }
 
 TEST(json_event, a_fatal_exit_is_one_line_whatever_the_message) {
-  const auto e = json::parse(fatal_event(12, "disk \"x\"\nfull"));
+  const auto e = unordered_json::parse(fatal_event(12, "disk \"x\"\nfull"));
   EXPECT_EQ(e["event"], "fatal");
   EXPECT_EQ(e["code"], 12);
   EXPECT_EQ(e["error"], "disk \"x\"\nfull");

@@ -25,7 +25,7 @@ std::string sent(const std::string& line) {
                              : c.policy_create().policy().ShortDebugString());
 }
 
-std::string shown(const std::string& line, const std::string& answer) {
+std::string policy_output(const std::string& line, const std::string& answer) {
   auto a = std::make_shared<pb::Answer>();
   EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(answer, a.get()));
   command_result r;
@@ -84,7 +84,7 @@ TEST(policy, what_could_mean_something_else_is_refused) {
 }
 
 TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
-  EXPECT_EQ(shown("policy list", R"(policies {
+  EXPECT_EQ(policy_output("policy list", R"(policies {
     items { name: "evening" tenant: "shop" action: STOP minute: 1080 weekdays: 95 zone: "UTC"
             paused: true }
     items { name: "nightly" tenant: "default" minute: 120 zone: "Europe/Berlin"
@@ -99,7 +99,7 @@ TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
 }
 
 TEST(policy, the_list_says_where_a_name_or_a_label_may_be_misspelt) {
-  EXPECT_THAT(shown("policy list", R"(policies {
+  EXPECT_THAT(policy_output("policy list", R"(policies {
     items { name: "a" labels { key: "evn" value: "prod" } }
     items { name: "b" vms: ["db", "wbe"] counts { good: 1 } }
     items { name: "c" vms: ["db", "db"] counts { never: 1 } }
@@ -115,7 +115,7 @@ TEST(policy, a_passphrase_in_place_of_its_file_is_not_repeated) {
 }
 
 TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
-  const auto text = shown("vm show db", R"(vm { spec { name: "db" }
+  const auto text = policy_output("vm show db", R"(vm { spec { name: "db" }
     policies { policy: "nightly" vm_id: 1 standing: GOOD good_ms: 1798851612000
                test { verdict: PASSED time_ms: 1798851700000 } }
     policies { policy: "evening" action: STOP } })");

@@ -13,7 +13,6 @@
 namespace blixard::repl {
 namespace {
 
-using nlohmann::json;
 using ::testing::ContainsRegex;
 using ::testing::HasSubstr;
 
@@ -61,7 +60,7 @@ TEST_F(procedure_test, each_of_several_vms_is_tried_and_the_first_failure_is_tha
   ASSERT_EQ(r.each->size(), 3u) << "a name that is given twice is one VM";
   EXPECT_EQ(render_text(r, inv), "a: stopped\nb: stopped\n");
   EXPECT_EQ(render_failure(r, &inv), "error: gone: there is no VM gone (not_found)\n");
-  const auto out = json::parse(render_json(r, &inv));
+  const auto out = nlohmann::json::parse(render_json(r, &inv));
   EXPECT_EQ(out["op"], "fail");
   EXPECT_THAT(out["error"]["message"].get<std::string>(), HasSubstr("1 of 3 failed"));
   EXPECT_EQ(out["result"]["vms"][1]["name"], "gone");
@@ -72,7 +71,7 @@ TEST_F(procedure_test, each_of_several_vms_is_tried_and_the_first_failure_is_tha
 TEST_F(procedure_test, a_single_name_is_answered_as_ever) {
   const auto r = run("vm stop a", obey);
   EXPECT_FALSE(r.each);
-  EXPECT_EQ(json::parse(render_json(r, &inv))["result"]["name"], "a");
+  EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["name"], "a");
 }
 
 TEST_F(procedure_test, no_more_than_32_commands_are_under_way) {
@@ -256,7 +255,7 @@ TEST_F(procedure_test, a_sorted_list_has_all_pages_in_that_order) {
     if (first) a.mutable_vms()->set_next("default/b");
     return a;
   });
-  const auto out = json::parse(render_json(r, &inv))["result"];
+  const auto out = nlohmann::json::parse(render_json(r, &inv))["result"];
   ASSERT_EQ(out["vms"].size(), 2u);
   EXPECT_EQ(out["vms"][0]["name"], "c");
   EXPECT_EQ(out["vms"][1]["name"], "b");
@@ -285,7 +284,7 @@ TEST_F(procedure_test, a_sorted_list_begins_with_the_first_of_all_vms_and_goes_o
   std::string after;
   for (int page = 0; page < 2; ++page) {
     const auto r = run("vm list --sort memory --limit 2" + after, many_vms);
-    const auto out = json::parse(render_json(r, &inv))["result"];
+    const auto out = nlohmann::json::parse(render_json(r, &inv))["result"];
     for (const auto& vm : out["vms"]) names.push_back(vm["name"]);
     EXPECT_EQ(out["truncated"], true);
     after = " --after=" + out["next"].get<std::string>();
@@ -350,18 +349,20 @@ TEST_F(procedure_test, disks_are_those_of_vms_of_none_and_what_nodes_have_set_as
   EXPECT_THAT(with_ids, ContainsRegex("\n6464[-0-9a-f]+ +web +web +1G +1 +in use\n"));
   EXPECT_THAT(with_ids, ContainsRegex("\n6b6b[-0-9a-f]+ +- +old +3M +2 +disk set aside\n"));
   EXPECT_EQ(render_text(r, inv, any_width), with_ids) << "for scripts";
-  const auto disks = json::parse(render_json(r, &inv))["result"]["disks"];
+  const auto disks = nlohmann::json::parse(render_json(r, &inv))["result"]["disks"];
   EXPECT_EQ(disks[0]["name"], "data");
-  EXPECT_EQ(disks[1]["copies"], json::parse(R"([{"node":1,"state":"sync"}])"));
-  EXPECT_EQ(disks[2]["copies"], json::parse(R"([{"node":2,"state":"set aside"}])"));
+  EXPECT_EQ(disks[1]["copies"], nlohmann::json::parse(R"([{"node":1,"state":"sync"}])"));
+  EXPECT_EQ(disks[2]["copies"], nlohmann::json::parse(R"([{"node":2,"state":"set aside"}])"));
   EXPECT_EQ(
-      json::parse(render_json(run("disk list --node 2", node), &inv))["result"]["disks"].size(),
+      nlohmann::json::parse(render_json(run("disk list --node 2", node), &inv))["result"]["disks"]
+          .size(),
       1u);
-  const auto first = json::parse(render_json(run("disk list --limit 1", node), &inv))["result"];
+  const auto first =
+      nlohmann::json::parse(render_json(run("disk list --limit 1", node), &inv))["result"];
   EXPECT_EQ(first["disks"][0]["name"], "data");
   EXPECT_EQ(first["truncated"], true);
   const auto next = "disk list --after " + first["next"].get<std::string>();
-  const auto rest = json::parse(render_json(run(next, node), &inv))["result"];
+  const auto rest = nlohmann::json::parse(render_json(run(next, node), &inv))["result"];
   ASSERT_EQ(rest["disks"].size(), 2u);
   EXPECT_EQ(rest["disks"][0]["vm"], "web");
   EXPECT_EQ(rest["disks"][1]["vm"], "old");
@@ -384,10 +385,10 @@ TEST_F(procedure_test, a_copy_that_was_set_aside_of_a_disk_in_use_is_one_of_its_
     d.add_copies()->set_node(1);
     return a;
   });
-  const auto disks = json::parse(render_json(r, &inv))["result"]["disks"];
+  const auto disks = nlohmann::json::parse(render_json(r, &inv))["result"]["disks"];
   ASSERT_EQ(disks.size(), 1u);
   EXPECT_EQ(disks[0]["copies"],
-            json::parse(R"([{"node":1,"state":"sync"},{"node":2,"state":"set aside"}])"));
+            nlohmann::json::parse(R"([{"node":1,"state":"sync"},{"node":2,"state":"set aside"}])"));
 }
 
 TEST_F(procedure_test, a_list_says_when_a_node_has_set_aside_more_than_it_lists) {
@@ -403,7 +404,7 @@ TEST_F(procedure_test, a_list_says_when_a_node_has_set_aside_more_than_it_lists)
       }
       return a;
     });
-    EXPECT_EQ(json::parse(render_json(r, &inv))["result"]["truncated"],
+    EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["truncated"],
               listed == limits::kept_files_max);
   }
 }

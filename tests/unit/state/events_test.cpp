@@ -24,7 +24,7 @@ using ::testing::StartsWith;
 using lines = std::vector<std::string>;
 
 /// "root": a member. Empty: nobody says.
-pb::Who called(const std::string& name) {
+pb::Who caller(const std::string& name) {
   if (name.empty()) return {};
   return from_text<pb::Who>(name == "root" ? "node: 1" : "name: '" + name + "' from: '10.0.0.9:5'");
 }
@@ -55,7 +55,7 @@ struct events : ::testing::Test {
   }
   pb::Answer does(const std::string& name, const std::string& text) {
     auto c = from_text<pb::Command>(text);
-    if (!name.empty()) *c.mutable_who() = called(name);
+    if (!name.empty()) *c.mutable_who() = caller(name);
     return f.run(c);
   }
   void change_members(const std::string& change, const std::string& context) {
@@ -66,7 +66,7 @@ struct events : ::testing::Test {
   [[nodiscard]] pb::EventItems list(const std::string& text,
                                     const std::string& name = "root") const {
     auto q = from_text<pb::Query>("event_list { " + text + " }");
-    *q.mutable_who() = called(name);
+    *q.mutable_who() = caller(name);
     return f.ask(q).events();
   }
   /// Since the last call.
@@ -85,7 +85,7 @@ struct events : ::testing::Test {
   }
   void flood(int commands, const std::string& text) {
     auto c = from_text<pb::Command>(text);
-    *c.mutable_who() = called("mallory");
+    *c.mutable_who() = caller("mallory");
     const auto bytes = c.SerializeAsString();
     for (int i = 0; i < commands; ++i) f.apply_bytes(bytes);
   }

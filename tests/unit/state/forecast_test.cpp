@@ -99,16 +99,16 @@ struct led_cluster : fixture {
 };
 
 /// "web STARTS 3", in the order of the answer.
-std::vector<std::string> told(const pb::Forecast& f) {
+std::vector<std::string> forecast_lines(const pb::Forecast& f) {
   std::vector<std::string> out;
   for (const auto& vm : f.vms())
     out.push_back(vm.name() + " " + pb::Fate::What_Name(vm.what()) +
                   (vm.to() == 0 ? "" : " " + std::to_string(vm.to())));
   return out;
 }
-std::vector<std::string> told(const pb::Answer& a) {
+std::vector<std::string> forecast_lines(const pb::Answer& a) {
   EXPECT_EQ(a.message(), "");
-  return told(a.forecast());
+  return forecast_lines(a.forecast());
 }
 
 const std::string a_disk = "disk_bytes: 1048576 ";
@@ -123,7 +123,7 @@ TEST(a_failure, gives_the_room_to_who_matters_most_and_puts_nobody_out) {
   c.has("small", "vcpus: 1 priority: 50", 2);
   const auto digest = c.sm.digest();
   const auto plan = c.what_if("fail: 2");
-  EXPECT_THAT(told(plan), ElementsAre("low NO_ROOM", "high STARTS 1", "small STARTS 1"));
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("low NO_ROOM", "high STARTS 1", "small STARTS 1"));
   EXPECT_THAT(plan.forecast().vms(0).note(), HasSubstr("node 1"));
   EXPECT_THAT(plan.forecast().counts(), ElementsAre(2, 0, 1, 0, 0, 0, 0));
   EXPECT_EQ(c.sm.digest(), digest);
@@ -143,8 +143,8 @@ TEST(a_failure, leaves_vms_waiting_for_their_disk_or_their_node_but_no_stopped_o
   c.runs("copied");
   c.act("off", pb::VM_STOP);
   const auto plan = c.what_if("fail: 2");
-  EXPECT_THAT(told(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
-                                      "pinned PINNED", "copied STARTS 1"));
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
+                                                "pinned PINNED", "copied STARTS 1"));
   EXPECT_EQ(plan.forecast().vms(0).note(), "no node that is left has an up-to-date copy");
   EXPECT_EQ(c.reserve().vms_without_reserve(), 1U) << "the owners of the others asked for it";
 }
@@ -153,7 +153,7 @@ TEST(a_failure, of_several_nodes_is_one_line_for_the_room_that_is_left) {
   led_cluster c{{4, 4, 4}};
   c.has("low", "vcpus: 4 priority: 1", 1);
   c.has("high", "vcpus: 4 priority: 2", 2);
-  EXPECT_THAT(told(c.what_if("fail: 2 fail: 1 fail: 2")),
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 2 fail: 1 fail: 2")),
               ElementsAre("low NO_ROOM", "high STARTS 3"));
 }
 
@@ -247,7 +247,8 @@ TEST(a_drain, moves_what_can_leave_and_says_why_the_rest_stays) {
   c.has("db", a_disk, 2);
   c.runs("db");
   const auto plan = c.what_if("drain: 2");
-  EXPECT_THAT(told(plan), ElementsAre("wide STAYS", "pinned STAYS", "db COPY_STAYS", "db MOVES 1"));
+  EXPECT_THAT(forecast_lines(plan),
+              ElementsAre("wide STAYS", "pinned STAYS", "db COPY_STAYS", "db MOVES 1"));
   EXPECT_EQ(plan.forecast().vms(1).note(), "it is pinned to node 2");
   EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can have a copy");
 }
@@ -257,18 +258,19 @@ TEST(a_plan, adds_then_drains_then_lets_fail) {
   c.has("db", a_disk + "vcpus: 2", 1);
   c.has("wide", "vcpus: 5", 2);
   c.runs("db");
-  EXPECT_THAT(told(c.what_if("drain: 2")), ElementsAre("wide STAYS", "db COPY_STAYS"));
+  EXPECT_THAT(forecast_lines(c.what_if("drain: 2")), ElementsAre("wide STAYS", "db COPY_STAYS"));
   // The copy that the drain has made on the new node is what `db` starts from.
-  EXPECT_THAT(told(c.what_if("fail: 1 drain: 2 add { vcpus: 8 memory_bytes: 8589934592 }")),
-              ElementsAre("db STARTS 3", "wide MOVES 3"));
+  EXPECT_THAT(
+      forecast_lines(c.what_if("fail: 1 drain: 2 add { vcpus: 8 memory_bytes: 8589934592 }")),
+      ElementsAre("db STARTS 3", "wide MOVES 3"));
 }
 
 TEST(a_plan, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
   led_cluster c{{4, 4}};
   c.has("db", a_disk, 1);
   c.runs("db");
-  EXPECT_THAT(told(c.what_if("fail: 1")), ElementsAre("db STARTS 2"));
-  EXPECT_THAT(told(c.what_if("drain: 2 fail: 1")),
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), ElementsAre("db STARTS 2"));
+  EXPECT_THAT(forecast_lines(c.what_if("drain: 2 fail: 1")),
               ElementsAre("db WAITS_FOR_DISK", "db COPY_STAYS"));
 }
 
@@ -278,10 +280,10 @@ TEST(a_new_node, takes_the_vms_that_wait_and_has_the_labels_that_it_was_given) {
   c.node_down(2);
   c.lead();
   const std::string node = "add { vcpus: 4 memory_bytes: 1073741824 ";
-  EXPECT_THAT(told(c.what_if("fail: 1")), IsEmpty()) << "it waits anyway";
-  EXPECT_THAT(told(c.what_if(node + "}")), ElementsAre("picky NO_ROOM"));
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), IsEmpty()) << "it waits anyway";
+  EXPECT_THAT(forecast_lines(c.what_if(node + "}")), ElementsAre("picky NO_ROOM"));
   const auto plan = c.what_if(node + "} " + node + "labels { key: 'zone' value: 'b' } }");
-  EXPECT_THAT(told(plan), ElementsAre("picky STARTS 4"));
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("picky STARTS 4"));
   EXPECT_THAT(plan.forecast().added(), ElementsAre(3, 4));
 }
 
@@ -335,7 +337,7 @@ TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
   const auto query = from_text<pb::Query>("cluster_plan { fail: 1 } who { name: 'ann' }");
   for (const auto& seen : {c.reserve({}, c.sm.rights_of(query.who())).nodes(0),
                            pb::Forecast{c.ask(query).forecast()}}) {
-    EXPECT_THAT(told(seen), ElementsAre("till NO_ROOM"));
+    EXPECT_THAT(forecast_lines(seen), ElementsAre("till NO_ROOM"));
     EXPECT_EQ(seen.counts(pb::Fate::NO_ROOM), 2U);
     EXPECT_FALSE(seen.truncated());
   }
@@ -422,7 +424,7 @@ TEST(a_group_that_is_spread, keeps_its_zone_after_a_failure_and_is_explained) {
   led_cluster c{{64, 64, 4, 2}, "aabb"};
   c.has("one", spread);
   c.has("two", spread);
-  EXPECT_THAT(told(c.what_if("fail: 3")), ElementsAre("two STARTS 4"));
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 3")), ElementsAre("two STARTS 4"));
   auto why = c.ask(from_text<pb::Query>("vm_explain { name: 'two' }")).decision();
   explain_zones(*c.sm.inventory(), c.vm("two"), why);
   std::vector<std::string> zones;

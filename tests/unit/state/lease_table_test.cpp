@@ -85,8 +85,8 @@ TEST_F(lease_table_of_one, a_new_life_gets_the_whole_time_for_its_first_renewal)
 
 // ---------------------------------------------------------------- planned restarts
 
-constexpr std::uint64_t planned = 10 * duration;
-constexpr std::uint64_t planned_over = planned + 10 * margin;  // clocks drift ten times as long
+constexpr std::uint64_t planned_ns = 10 * duration;
+constexpr std::uint64_t planned_over = planned_ns + 10 * margin;  // clocks drift ten times as long
 
 struct lease_of_a_node_that_restarts : lease_table_of_one {
   void may_hold(std::uint64_t incarnation, std::uint64_t lease, std::uint64_t now = 0) {
@@ -95,15 +95,15 @@ struct lease_of_a_node_that_restarts : lease_table_of_one {
 };
 
 TEST_F(lease_of_a_node_that_restarts, is_as_long_as_the_state_says_and_is_waited_for) {
-  may_hold(5, planned);
+  may_hold(5, planned_ns);
   table.lead(1000, last);
-  EXPECT_EQ(table.grant(n1, 5, 1500), planned);
+  EXPECT_EQ(table.grant(n1, 5, 1500), planned_ns);
   EXPECT_FALSE(expires(1500 + planned_over - 1));
   EXPECT_TRUE(expires(1500 + planned_over));
 }
 
 TEST_F(lease_of_a_node_that_restarts, is_waited_for_by_a_new_leader_from_its_own_election) {
-  may_hold(5, planned);
+  may_hold(5, planned_ns);
   table.lead(1000, last);
   EXPECT_FALSE(expires(1000 + planned_over - 1));
   EXPECT_TRUE(expires(1000 + planned_over));
@@ -112,15 +112,15 @@ TEST_F(lease_of_a_node_that_restarts, is_waited_for_by_a_new_leader_from_its_own
 TEST_F(lease_of_a_node_that_restarts, is_waited_for_where_the_leader_hears_of_it_later) {
   knows(5);
   table.lead(1000, last);
-  may_hold(5, planned, 1100);  // committed before it was elected, applied after that
+  may_hold(5, planned_ns, 1100);  // committed before it was elected, applied after that
   EXPECT_FALSE(expires(1100 + planned_over - 1));
   EXPECT_TRUE(expires(1100 + planned_over));
 }
 
 TEST_F(lease_of_a_node_that_restarts, is_waited_for_also_when_its_next_life_has_a_shorter_one) {
-  may_hold(5, planned);
+  may_hold(5, planned_ns);
   table.lead(1000, last);
-  ASSERT_EQ(table.grant(n1, 5, 1500), planned);
+  ASSERT_EQ(table.grant(n1, 5, 1500), planned_ns);
   may_hold(6, 0, 1600);
   EXPECT_EQ(table.grant(n1, 6, 1600), duration);
   EXPECT_FALSE(expires(1500 + planned_over - 1));

@@ -46,7 +46,7 @@ struct world {
   }
 };
 
-pb::VmSpec request(std::uint32_t vcpus = 1, std::uint64_t memory = GiB) {
+pb::VmSpec sized_spec(std::uint32_t vcpus = 1, std::uint64_t memory = GiB) {
   auto s = fixture::spec_of("web");
   s.set_vcpus(vcpus);
   s.set_memory_bytes(memory);
@@ -55,12 +55,12 @@ pb::VmSpec request(std::uint32_t vcpus = 1, std::uint64_t memory = GiB) {
 }
 
 pb::VmSpec with(pb::Strategy strategy, std::uint32_t vcpus = 1) {
-  auto s = request(vcpus);
+  auto s = sized_spec(vcpus);
   s.mutable_placement()->set_strategy(strategy);
   return s;
 }
 
-std::vector<std::uint64_t> order(const pb::Decision& d) {
+std::vector<std::uint64_t> ranked_nodes(const pb::Decision& d) {
   std::vector<std::uint64_t> out;
   for (const auto& c : d.candidates()) out.push_back(c.node());
   return out;
@@ -90,7 +90,7 @@ TEST(plan, most_available_prefers_the_emptiest_node) {
   w.node(3, {2, 2 * GiB});
   const auto d = planned(w.in, with(pb::STRATEGY_MOST_AVAILABLE));
   EXPECT_EQ(d.node(), 2);
-  EXPECT_THAT(order(d), ElementsAre(2, 3, 1));
+  EXPECT_THAT(ranked_nodes(d), ElementsAre(2, 3, 1));
   EXPECT_GT(d.candidates(0).score(), d.candidates(1).score());
   // 7/8 of the vcpus, 7/8 of the memory and all of the disk stay free.
   EXPECT_NEAR(d.candidates(0).score(), (0.875 + 0.875 + 1) / 3, 1e-5);
@@ -103,7 +103,7 @@ TEST(plan, least_available_fills_the_fullest_node_that_fits) {
   w.node(2, {0, 0});
   w.node(3, {8, 0});  // full
   const auto d = planned(w.in, with(pb::STRATEGY_LEAST_AVAILABLE));
-  EXPECT_THAT(order(d), ElementsAre(1, 2));
+  EXPECT_THAT(ranked_nodes(d), ElementsAre(1, 2));
   EXPECT_NEAR(d.candidates(0).score(), 5.0 / 8, 1e-5) << "the dominant share after placement";
 }
 
@@ -146,13 +146,13 @@ TEST(plan, manual_takes_the_named_node_or_none) {
 TEST(plan, equal_nodes_are_taken_by_id_or_as_the_seed_says) {
   world w;
   for (std::uint64_t id = 1; id <= 16; ++id) w.node(id);
-  EXPECT_EQ(planned(w.in, request()).node(), 1);
+  EXPECT_EQ(planned(w.in, sized_spec()).node(), 1);
   std::set<std::uint64_t> chosen;
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     plan_options o;
     o.seed = seed;
-    const auto d = planned(w.in, request(), o);
-    EXPECT_EQ(d.node(), planned(w.in, request(), o).node()) << "the same seed, the same node";
+    const auto d = planned(w.in, sized_spec(), o);
+    EXPECT_EQ(d.node(), planned(w.in, sized_spec(), o).node()) << "the same seed, the same node";
     chosen.insert(d.node());
   }
   EXPECT_GT(chosen.size(), 5);
@@ -166,7 +166,7 @@ TEST(plan, says_every_reason_against_a_node_with_numbers) {
   n.clear_backends();
   n.add_backends(pb::BACKEND_PROCESS);
   n.set_state(pb::NODE_CORDONED);
-  auto s = request(2, 2 * GiB);
+  auto s = sized_spec(2, 2 * GiB);
   s.set_disk_bytes(200 * GiB);
   s.set_backend(pb::BACKEND_QEMU);
   auto* zone = s.mutable_placement()->add_constraints();
@@ -194,18 +194,19 @@ TEST(plan, uses_ready_nodes_only) {
   for (const auto& [state, words] : rows) {
     world w;
     w.node(1).set_state(state);
-    EXPECT_EQ(reasons(planned(w.in, request()), 1), words);
-    EXPECT_FALSE(fits(w.in, request(), node_id{1}));
+    EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), words);
+    EXPECT_FALSE(fits(w.in, sized_spec(), node_id{1}));
   }
   world w;
   auto& leaving = w.node(1);
   leaving.set_state(pb::NODE_DRAINING);
   leaving.set_removed(true);
-  EXPECT_EQ(reasons(planned(w.in, request()), 1),
+  EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1),
             "is leaving: it was removed, and may run VMs until its lease has ended (about 8 s)");
   w.node(1).set_state(pb::NODE_LEFT);
-  EXPECT_EQ(planned(w.in, request()).rejected_size(), 0) << "it is no node of the cluster any more";
-  EXPECT_FALSE(fits(w.in, request(), node_id{1}));
+  EXPECT_EQ(planned(w.in, sized_spec()).rejected_size(), 0)
+      << "it is no node of the cluster any more";
+  EXPECT_FALSE(fits(w.in, sized_spec(), node_id{1}));
 }
 
 TEST(plan, says_of_a_node_that_never_registered_only_that) {
@@ -216,7 +217,7 @@ TEST(plan, says_of_a_node_that_never_registered_only_that) {
   n.id = node_id{1};
   n.facts = std::make_shared<const pb::Node>(facts);
   w.in.nodes.put(n);
-  EXPECT_EQ(reasons(planned(w.in, request()), 1), "is joining and has not registered yet");
+  EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), "is joining and has not registered yet");
 }
 
 TEST(plan, label_constraints_require_or_forbid) {
@@ -241,13 +242,13 @@ TEST(plan, label_constraints_require_or_forbid) {
     us->set_key("zone");
     us->set_value("us");
     w.node(3);
-    auto s = request();
+    auto s = sized_spec();
     auto* c = s.mutable_placement()->add_constraints();
     c->set_key("zone");
     c->set_value(row.value);
     c->set_exists(row.exists);
     c->set_negate(row.negate);
-    EXPECT_EQ(order(planned(w.in, s)), row.fit) << row.what;
+    EXPECT_EQ(ranked_nodes(planned(w.in, s)), row.fit) << row.what;
   }
 }
 
@@ -257,7 +258,7 @@ TEST(plan, any_backend_is_enough_where_none_is_asked_for) {
   auto& n = w.node(2);
   n.clear_backends();
   n.add_backends(pb::BACKEND_PROCESS);
-  const auto d = planned(w.in, request());
+  const auto d = planned(w.in, sized_spec());
   EXPECT_EQ(d.node(), 2);
   EXPECT_EQ(reasons(d, 1), "has no backend that can run VMs");
 }
@@ -267,20 +268,21 @@ TEST(plan, a_hard_group_is_a_limit_per_node_and_a_soft_one_a_preference) {
   w.node(1);
   w.node(2, {4, 4 * GiB});
   w.group("db", 1, 1);
-  auto s = request();
+  auto s = sized_spec();
   s.mutable_placement()->set_anti_affinity_group("db");
   auto d = planned(w.in, s);
-  EXPECT_THAT(order(d), ElementsAre(2));
+  EXPECT_THAT(ranked_nodes(d), ElementsAre(2));
   EXPECT_EQ(reasons(d, 1), "anti-affinity group 'db' allows 1 per node, 1 here");
   s.mutable_placement()->set_max_per_node(2);
-  EXPECT_THAT(order(planned(w.in, s)), ElementsAre(1, 2));
+  EXPECT_THAT(ranked_nodes(planned(w.in, s)), ElementsAre(1, 2));
   s.mutable_placement()->set_max_per_node(0);
   s.mutable_placement()->set_soft(true);
-  EXPECT_THAT(order(planned(w.in, s)), ElementsAre(2, 1));
+  EXPECT_THAT(ranked_nodes(planned(w.in, s)), ElementsAre(2, 1));
   w.group("db", 2, 3);
-  EXPECT_THAT(order(planned(w.in, s)), ElementsAre(1, 2)) << "fewest members of the group first";
+  EXPECT_THAT(ranked_nodes(planned(w.in, s)), ElementsAre(1, 2))
+      << "fewest members of the group first";
   s.set_tenant("other");
-  EXPECT_THAT(order(planned(w.in, s)), ElementsAre(1, 2)) << "another tenant's group";
+  EXPECT_THAT(ranked_nodes(planned(w.in, s)), ElementsAre(1, 2)) << "another tenant's group";
 }
 
 TEST(plan, a_node_that_gave_the_vm_up_is_the_last_resort) {
@@ -290,9 +292,9 @@ TEST(plan, a_node_that_gave_the_vm_up_is_the_last_resort) {
   const std::vector<std::uint64_t> first{1};
   plan_options o;
   o.avoid = first;
-  EXPECT_THAT(order(planned(w.in, request(), o)), ElementsAre(2, 1));
+  EXPECT_THAT(ranked_nodes(planned(w.in, sized_spec(), o)), ElementsAre(2, 1));
   w.node(2, {8, 8 * GiB});
-  EXPECT_EQ(planned(w.in, request(), o).node(), 1) << "no other one fits";
+  EXPECT_EQ(planned(w.in, sized_spec(), o).node(), 1) << "no other one fits";
 }
 
 TEST(plan, of_nodes_that_all_gave_the_vm_up_the_one_whose_turn_is_longest_ago_is_next) {
@@ -301,28 +303,28 @@ TEST(plan, of_nodes_that_all_gave_the_vm_up_the_one_whose_turn_is_longest_ago_is
   w.node(2, {1, 1 * GiB});
   w.node(3, {7, 7 * GiB});
   const std::vector<std::uint64_t> all{3, 1, 2};
-  EXPECT_THAT(order(planned(w.in, request(), {.avoid = all})), ElementsAre(3, 1, 2));
+  EXPECT_THAT(ranked_nodes(planned(w.in, sized_spec(), {.avoid = all})), ElementsAre(3, 1, 2));
 }
 
 TEST(plan, says_how_many_nodes_fit_however_few_are_listed) {
   world w;
   for (std::uint64_t id = 1; id <= 5; ++id) w.node(id);
   w.node(6, {8, 8 * GiB});
-  EXPECT_EQ(planned(w.in, request(), {.listed_max = 1}).fitting(), 5U);
+  EXPECT_EQ(planned(w.in, sized_spec(), {.listed_max = 1}).fitting(), 5U);
 }
 
 TEST(plan, a_node_that_is_allocated_beyond_its_capacity_has_nothing_free) {
   world w;
   w.node(1, {20, 0});  // it registered again with less
-  EXPECT_EQ(reasons(planned(w.in, request()), 1), "needs 1 vcpu, 0 of 8 vcpus free");
+  EXPECT_EQ(reasons(planned(w.in, sized_spec()), 1), "needs 1 vcpu, 0 of 8 vcpus free");
 }
 
 TEST(plan, exactly_what_is_free_fits_and_one_more_does_not) {
   world w;
   w.node(1, {7, 7 * GiB});
-  EXPECT_EQ(planned(w.in, request(1, GiB)).node(), 1);
-  EXPECT_EQ(planned(w.in, request(1, GiB + 1)).node(), 0);
-  EXPECT_EQ(planned(w.in, request(2, GiB)).node(), 0);
+  EXPECT_EQ(planned(w.in, sized_spec(1, GiB)).node(), 1);
+  EXPECT_EQ(planned(w.in, sized_spec(1, GiB + 1)).node(), 0);
+  EXPECT_EQ(planned(w.in, sized_spec(2, GiB)).node(), 0);
 }
 
 TEST(plan, fits_says_the_same_as_the_list_of_candidates) {
@@ -330,10 +332,10 @@ TEST(plan, fits_says_the_same_as_the_list_of_candidates) {
   w.node(1, {7, 0});
   w.node(2).set_state(pb::NODE_DOWN);
   w.node(3);
-  const auto s = request(2);
+  const auto s = sized_spec(2);
   const auto d = planned(w.in, s);
   for (std::uint64_t id = 1; id <= 4; ++id) {
-    const bool listed = std::ranges::count(order(d), id) == 1;
+    const bool listed = std::ranges::count(ranked_nodes(d), id) == 1;
     EXPECT_EQ(fits(w.in, s, node_id{id}), listed) << id;
   }
 }
@@ -343,10 +345,10 @@ TEST(plan, lists_can_be_cut_without_another_choice) {
   for (std::uint64_t id = 1; id <= 10; ++id) w.node(id, {id % 2 == 0 ? 8U : 1U, 0});
   plan_options o;
   o.listed_max = o.rejected_max = 2;
-  const auto d = planned(w.in, request(), o);
+  const auto d = planned(w.in, sized_spec(), o);
   EXPECT_EQ(d.candidates_size(), 2);
   EXPECT_EQ(d.rejected_size(), 2);
-  EXPECT_EQ(d.node(), planned(w.in, request()).node());
+  EXPECT_EQ(d.node(), planned(w.in, sized_spec()).node());
 }
 
 // ---------------------------------------------------------------- the cheapest fix
@@ -398,14 +400,14 @@ TEST(fix, names_the_least_effort) {
   for (const auto& row : rows) {
     world w;
     row.build(w);
-    EXPECT_EQ(planned(w.in, request(1, 2 * GiB)).fix(), row.fix) << row.what;
+    EXPECT_EQ(planned(w.in, sized_spec(1, 2 * GiB)).fix(), row.fix) << row.what;
   }
 }
 
 TEST(fix, of_a_request_that_no_node_could_ever_take) {
   world w;
   w.node(1, {0, 6 * GiB});
-  EXPECT_EQ(planned(w.in, request(1, 16 * GiB)).fix(),
+  EXPECT_EQ(planned(w.in, sized_spec(1, 16 * GiB)).fix(),
             "add a node with at least 16 GiB memory or ask for at most 2 GiB memory");
 }
 
@@ -413,42 +415,42 @@ TEST(plan, a_vm_does_not_stand_in_its_own_way_with_its_ports) {
   world w;
   w.node(1, {.vcpus = 1, .memory = GiB});  // the VM itself
   w.in.groups.put({port_name(8080), node_id{1}, 1});
-  auto s = request();
+  auto s = sized_spec();
   s.add_ports()->set_host(8080);
   EXPECT_EQ(planned(w.in, s).node(), 0);
   EXPECT_EQ(planned(w.in, s, {.resident = node_id{1}}).node(), 1);
-  EXPECT_NE(shape_of(s, {}), shape_of(request(), {})) << "two entries of the cache";
+  EXPECT_NE(shape_of(s, {}), shape_of(sized_spec(), {})) << "two entries of the cache";
 }
 
 TEST(fix, of_groups_labels_backends_and_pins) {
   world w;
   w.node(1);
   w.group("db", 1, 1);
-  auto s = request();
+  auto s = sized_spec();
   s.mutable_placement()->set_anti_affinity_group("db");
   EXPECT_EQ(planned(w.in, s).fix(), "allow 2 per node of anti-affinity group 'db' or add a node");
-  s = request();
+  s = sized_spec();
   s.mutable_placement()->add_constraints()->set_key("zone");
   s.mutable_placement()->mutable_constraints(0)->set_value("eu");
   EXPECT_EQ(planned(w.in, s).fix(), "give node 1 label zone=eu or drop that constraint");
-  s = request();
+  s = sized_spec();
   s.mutable_placement()->set_node(9);
   EXPECT_EQ(planned(w.in, s).fix(), "pin the VM to a node of the cluster: node 9 is not known");
   w.node(1).clear_backends();
-  EXPECT_EQ(planned(w.in, request()).fix(), "start node 1 with --backend qemu");
+  EXPECT_EQ(planned(w.in, sized_spec()).fix(), "start node 1 with --backend qemu");
 }
 
 TEST(fix, names_what_can_be_typed_once_all_members_know_it) {
   world w;
   w.in.level = 1;
   w.node(1).set_state(pb::NODE_CORDONED);
-  EXPECT_EQ(planned(w.in, request()).fix(), "`node uncordon 1`");
+  EXPECT_EQ(planned(w.in, sized_spec()).fix(), "`node uncordon 1`");
   w.node(1);
-  auto s = request();
+  auto s = sized_spec();
   s.mutable_placement()->add_constraints()->set_key("zone");
   s.mutable_placement()->mutable_constraints(0)->set_value("eu");
   EXPECT_EQ(planned(w.in, s).fix(), "start node 1 with --label zone=eu or drop that constraint");
-  s = request();
+  s = sized_spec();
   w.node(2).set_state(pb::NODE_DOWN);
   s.mutable_placement()->set_node(2);
   EXPECT_EQ(planned(w.in, s).fix(), "create it with --node 1 instead of --node 2");
@@ -460,7 +462,7 @@ TEST(fix, of_a_vm_that_is_there_already_does_not_change_its_pin) {
   w.node(1);
   w.node(2).set_state(pb::NODE_CORDONED);
   pb::Vm vm;
-  *vm.mutable_spec() = request();
+  *vm.mutable_spec() = sized_spec();
   EXPECT_EQ(words::say_fixes(fixes_where_pinned(w.in, vm, {}), w.in.level), "")
       << "it is not pinned";
   vm.mutable_spec()->mutable_placement()->set_node(2);
@@ -473,23 +475,23 @@ TEST(plan, a_vm_that_names_nothing_to_boot_needs_a_node_with_a_guest) {
   world w;
   w.in.level = 1;
   w.node(1).set_guest_missing("/g");
-  const auto d = planned(w.in, request());
+  const auto d = planned(w.in, sized_spec());
   EXPECT_EQ(d.node(), 0);
   EXPECT_EQ(reasons(d, 1), "has no guest in /g, and the VM names nothing else to boot");
   EXPECT_EQ(d.fix(),
             "run `BLIXARD_GUEST_DIR=/g blixard guest` on node 1 or give the VM a --disk-image");
-  auto s = request();
+  auto s = sized_spec();
   s.mutable_qemu()->set_disk_image("/images/a");
   EXPECT_EQ(planned(w.in, s).node(), 1);
-  s = request();
+  s = sized_spec();
   s.mutable_process()->add_argv("true");
   EXPECT_EQ(planned(w.in, s).node(), 1);
-  EXPECT_NE(shape_of(s, {}), shape_of(request(), {}));
+  EXPECT_NE(shape_of(s, {}), shape_of(sized_spec(), {}));
   w.node(2);
-  EXPECT_EQ(planned(w.in, request()).node(), 2);
+  EXPECT_EQ(planned(w.in, sized_spec()).node(), 2);
   w.in.level = 0;
   w.node(3).set_guest_missing("/g");
-  EXPECT_EQ(planned(w.in, request()).fitting(), 3U)
+  EXPECT_EQ(planned(w.in, sized_spec()).fitting(), 3U)
       << "the released program does not know the rule";
 }
 
@@ -499,16 +501,16 @@ TEST(fix, of_a_vm_with_a_disk_is_never_another_node) {
   w.node(1, {0, 6 * GiB});
   w.node(2);
   const std::array<std::uint64_t, 1> homes{1};
-  EXPECT_EQ(planned(w.in, request(1, 4 * GiB), {.homes = homes}).fix(),
+  EXPECT_EQ(planned(w.in, sized_spec(1, 4 * GiB), {.homes = homes}).fix(),
             "free 2 GiB memory on node 1");
   w.node(1).set_state(pb::NODE_CORDONED);
-  EXPECT_EQ(planned(w.in, request(), {.homes = homes}).node(), 1) << "it is not new there";
+  EXPECT_EQ(planned(w.in, sized_spec(), {.homes = homes}).node(), 1) << "it is not new there";
 }
 
 // ---------------------------------------------------------------- shapes
 
 TEST(shape, is_equal_exactly_for_requests_that_are_placed_alike) {
-  const auto base = request();
+  const auto base = sized_spec();
   const auto shape = shape_of(base, {});
   auto s = base;
   s.set_name("another");

@@ -17,7 +17,7 @@ using testing::GiB;
 
 constexpr plan_options without_reasons{.listed_max = 8, .rejected_max = 0};
 
-pb::VmSpec request(pb::Strategy strategy) {
+pb::VmSpec spec_with(pb::Strategy strategy) {
   auto s = fixture::spec_of("web");
   s.set_memory_bytes(GiB);
   s.mutable_placement()->set_strategy(strategy);
@@ -133,7 +133,7 @@ std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
   };
   for (const auto strategy :
        {pb::STRATEGY_MOST_AVAILABLE, pb::STRATEGY_LEAST_AVAILABLE, pb::STRATEGY_ROUND_ROBIN}) {
-    const auto plain = request(strategy);
+    const auto plain = spec_with(strategy);
     auto one = without_reasons;
     add(plain, one);
     one.seed = 77;
@@ -156,10 +156,10 @@ std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
     }
     add(plain, {.listed_max = 8, .rejected_max = 2});  // reasons are wanted: a scan each time
   }
-  auto pinned = request(pb::STRATEGY_MANUAL);
+  auto pinned = spec_with(pb::STRATEGY_MANUAL);
   pinned.mutable_placement()->set_node(2);
   add(pinned, without_reasons);
-  auto large = request(pb::STRATEGY_MOST_AVAILABLE);
+  auto large = spec_with(pb::STRATEGY_MOST_AVAILABLE);
   large.set_vcpus(11);  // fits now and then, in few places
   add(large, without_reasons);
   return out;
@@ -199,7 +199,7 @@ TEST(ranking, of_a_burst_of_placements_of_one_shape_hardly_one_needs_a_full_scan
        {pb::STRATEGY_MOST_AVAILABLE, pb::STRATEGY_LEAST_AVAILABLE, pb::STRATEGY_ROUND_ROBIN}) {
     for (const std::size_t nodes : {400, 2000}) {
       fleet_of fleet(nodes, 1);
-      follower one{request(strategy), without_reasons, nullptr};
+      follower one{spec_with(strategy), without_reasons, nullptr};
       for (int i = 0; i < placements; ++i) {
         const auto in = fleet.publish();
         const auto& decision = one.ask(in);
@@ -220,7 +220,7 @@ TEST(ranking, of_a_burst_of_placements_of_one_shape_hardly_one_needs_a_full_scan
 TEST(ranking, does_not_move_on_where_more_has_changed_than_a_scan_is_worth) {
   fleet_of fleet(rescored_max + 2, 1);
   const auto ask = [&](std::uint64_t changed) {
-    ranking known(*fleet.publish(), request(pb::STRATEGY_MOST_AVAILABLE), without_reasons);
+    ranking known(*fleet.publish(), spec_with(pb::STRATEGY_MOST_AVAILABLE), without_reasons);
     for (std::uint64_t id = 1; id <= changed; ++id) fleet.place(node_id{id});
     return known.advance(*fleet.publish());
   };
@@ -231,7 +231,7 @@ TEST(ranking, does_not_move_on_where_more_has_changed_than_a_scan_is_worth) {
 TEST(ranking, does_not_move_on_from_what_the_inventory_has_forgotten_nor_back) {
   fleet_of fleet(40, 1);
   const auto old = fleet.publish();
-  const auto spec = request(pb::STRATEGY_MOST_AVAILABLE);
+  const auto spec = spec_with(pb::STRATEGY_MOST_AVAILABLE);
   ranking known(*old, spec, without_reasons);
   for (std::size_t i = 0; i < recent_changes::kept; ++i) fleet.place(node_id{1});
   EXPECT_TRUE(known.advance(*fleet.publish())) << "one node, changed often";

@@ -119,13 +119,13 @@ struct step {
   std::optional<blixard::snapshot> second_snap;  // of the second batch
 };
 
-persist_batch batch_of(const step& s) {
+persist_batch batch_of_step(const step& s) {
   return {persist_seq{1}, s.snap ? &*s.snap : nullptr, s.entries, s.state, true};
 }
 
 /// Runs one step; false where the disk failed (as planned).
 bool run(store& disk, const step& s, model& expected) {
-  std::vector<persist_batch> batches{batch_of(s)};
+  std::vector<persist_batch> batches{batch_of_step(s)};
   if (!s.second_batch.empty())
     batches.push_back(
         {persist_seq{2}, s.second_snap ? &*s.second_snap : nullptr, s.second_batch, {}, true});

@@ -15,7 +15,6 @@ namespace blixard::storage::test {
 namespace {
 
 constexpr std::uint64_t stride = is_sanitized ? 101 : 1;  // of the exhaustive loops
-constexpr std::uint64_t sector = limits::sector_bytes;
 
 /// Three segments with 260 entries in about 80 KiB, term and vote, all durable.
 class damage : public testing::Test {

@@ -8,7 +8,6 @@
 namespace blixard::storage::test {
 namespace {
 
-constexpr std::uint64_t sector = limits::sector_bytes;
 const hard_state voted = hard(5, 3, 200);
 
 std::vector<std::string> files_in(sim_disk& disk, const std::string& folder) {

@@ -14,7 +14,6 @@
 namespace blixard::storage::test {
 namespace {
 
-constexpr std::uint64_t sector = limits::sector_bytes;
 const hard_state truth = hard(7, 3, 20);
 
 /// A snapshot of several sectors that does not shrink when it is compressed.

@@ -13,6 +13,7 @@
 namespace blixard::storage::test {
 
 inline constexpr const char* dir = "data";
+inline constexpr std::uint64_t sector = limits::sector_bytes;
 
 inline entry make_entry(std::uint64_t index, std::uint64_t term, std::size_t bytes = 20) {
   std::string text = "entry " + std::to_string(index) + " of term " + std::to_string(term) + " ";

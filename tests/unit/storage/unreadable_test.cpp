@@ -9,8 +9,6 @@
 namespace blixard::storage::test {
 namespace {
 
-constexpr std::uint64_t sector = limits::sector_bytes;
-
 /// A file system with one bad range in one file.
 class bad_disk final : public file_system {
  public:
