@@ -165,7 +165,10 @@ int run(const strings& args) {
   if (name == "complete") return run_complete(rest);
   if (name == "texts") return run_texts(rest);
   if (name == "version" || name == "--version") {
-    std::printf("blixard %s\n", version);
+    // The release build prints the line that programs have always read.
+    const std::string profile = build_profile;
+    const auto note = profile == "release" ? "" : " (" + profile + " build)";
+    std::printf("blixard %s%s\n", version, note.c_str());
     return 0;
   }
   if (name == "help" || name == "--help" || name == "-h") return run_help(rest);

@@ -7,5 +7,7 @@ namespace blixard {
 
 /// Of the program, as told to peers, in the ready line and in blixard_build_info.
 inline constexpr const char* version = BLIXARD_VERSION;
+/// How the program was compiled: release, dev and so on (scripts/build).
+inline constexpr const char* build_profile = BLIXARD_PROFILE;
 
 }  // namespace blixard

@@ -1,21 +1,36 @@
-set(protos raft.proto access.proto devices.proto events.proto figures.proto guest.proto images.proto imports.proto jobs.proto keep.proto moves.proto machines.proto networks.proto reasons.proto restores.proto screens.proto stores.proto tasks.proto warm.proto policies.proto suspension.proto windows.proto forecast.proto cluster.proto)
-set(generated)
+file(GLOB protos RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.proto)
+set(generated ${CMAKE_BINARY_DIR}/generated/messages)
+set(headers)
+set(sources)
 foreach(proto IN LISTS protos)
   get_filename_component(stem ${proto} NAME_WE)
-  set(out ${CMAKE_BINARY_DIR}/generated/messages/${stem}.pb)
-  add_custom_command(OUTPUT ${out}.cc ${out}.h
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${CMAKE_BINARY_DIR}/generated
-    COMMAND protobuf::protoc --cpp_out=${CMAKE_BINARY_DIR}/generated -I ${CMAKE_SOURCE_DIR}
-      messages/${proto}
+  add_custom_command(OUTPUT ${generated}/${stem}.pb.cc ${generated}/${stem}.pb.h
+    COMMAND ${CMAKE_COMMAND} -E make_directory ${generated}
+    COMMAND protobuf::protoc --cpp_out=${CMAKE_BINARY_DIR}/generated -I ${CMAKE_SOURCE_DIR} messages/${proto}
     DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${proto} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  list(APPEND generated ${out}.cc ${out}.h)
+  list(APPEND headers ${generated}/${stem}.pb.h)
+  if(NOT stem STREQUAL cluster)
+    list(APPEND sources ${generated}/${stem}.pb.cc)
+    # Each generated file has these two names to itself.
+    string(APPEND unit "#include <messages/${stem}.pb.h>\n#define schemas schemas_${stem}\n"
+      "#define file_default_instances instances_${stem}\n#include <messages/${stem}.pb.cc>\n"
+      "#undef schemas\n#undef file_default_instances\n")
+  endif()
 endforeach()
-add_library(blixard_proto STATIC ${generated})
-target_include_directories(blixard_proto SYSTEM PUBLIC ${CMAKE_BINARY_DIR}/generated)
-target_compile_options(blixard_proto PRIVATE -w $<$<BOOL:${BLIXARD_SANITIZE}>:-O0>)
-target_link_libraries(blixard_proto PUBLIC protobuf::libprotobuf)
-blixard_precompile(blixard_pch HEADERS ${BLIXARD_SCHEMA_HEADER} LINK blixard_proto)
-blixard_precompile(blixard_pch_unoptimized HEADERS ${BLIXARD_SCHEMA_HEADER} OPTIONS -O0 LINK blixard_proto)
+file(CONFIGURE OUTPUT schema.cpp CONTENT "${unit}" @ONLY)
+set_source_files_properties(${sources} PROPERTIES HEADER_FILE_ONLY ON)
+add_library(blixard_schema_headers INTERFACE ${headers})
+target_include_directories(blixard_schema_headers SYSTEM INTERFACE ${CMAKE_BINARY_DIR}/generated)
+target_link_libraries(blixard_schema_headers INTERFACE protobuf::libprotobuf)
+blixard_precompile(blixard_pch)
+
+add_library(blixard_proto STATIC ${generated}/cluster.pb.cc ${CMAKE_CURRENT_BINARY_DIR}/schema.cpp ${sources})
+target_compile_options(blixard_proto PRIVATE -w)
+target_link_libraries(blixard_proto PUBLIC blixard_schema_headers)
+blixard_use_precompiled(blixard_proto)
+if(NOT BLIXARD_SANITIZE)
+  blixard_hot(blixard_proto ${generated}/cluster.pb.cc)
+endif()
 
 # The vocabulary without Protobuf: ids, errors, buffers, frames. Everything links this.
-blixard_library(messages SOURCES block_pool.cpp buffer.cpp check.cpp errc.cpp frame.cpp http.cpp)
+blixard_library(messages HOT *.cpp)

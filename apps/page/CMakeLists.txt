@@ -20,4 +20,4 @@ add_custom_command(OUTPUT files.cpp
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=files.cpp "-DFOLDERS=${CMAKE_CURRENT_SOURCE_DIR}/site;${built}"
     -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
   DEPENDS embed.cmake ${site} ${built}/xterm.js ${built}/xterm.css ${built}/novnc.js VERBATIM)
-blixard_library(page SOURCES ${CMAKE_CURRENT_BINARY_DIR}/files.cpp)
+add_library(blixard_page STATIC ${CMAKE_CURRENT_BINARY_DIR}/files.cpp)

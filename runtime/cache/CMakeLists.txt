@@ -1,1 +1,1 @@
-blixard_library(cache SOURCES caches.cpp LINK blixard_state)
+blixard_library(cache HOT *.cpp LINK blixard_state blixard_proto)

@@ -1,2 +1,1 @@
-blixard_library(client SOURCES client.cpp client_lane.cpp
-  LINK blixard_tls blixard_base blixard_messages blixard_proto)
+blixard_library(client HOT *.cpp LINK blixard_tls blixard_base blixard_messages blixard_proto)

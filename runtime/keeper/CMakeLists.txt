@@ -15,4 +15,4 @@ add_custom_command(OUTPUT embedded.cpp
   COMMAND ${CMAKE_COMMAND} -DOUTPUT=embedded.cpp -Dprogram=keeper -Dscript=${CMAKE_CURRENT_SOURCE_DIR}/renew.sh
     -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
   DEPENDS embed.cmake ${CMAKE_CURRENT_BINARY_DIR}/keeper renew.sh VERBATIM)
-blixard_library(keeper SOURCES ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)
+add_library(blixard_keeper STATIC ${CMAKE_CURRENT_BINARY_DIR}/embedded.cpp)

@@ -1,14 +1,13 @@
 # Fuzz targets (libFuzzer), one per decoder; README.md says what each holds. Only in the asan build: they
 # need clang, and a fuzzer without sanitizers sees little.
 set(fuzzable OFF)
-if(BLIXARD_SANITIZE STREQUAL "address" AND CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+if(BLIXARD_PROFILE STREQUAL asan)
   set(fuzzable ON)
 endif()
 
 if(fuzzable)
   add_library(blixard_fuzz STATIC fuzz.cpp)
-  blixard_precompile(blixard_fuzz_pch HEADERS ${BLIXARD_SCHEMA_HEADER} OPTIONS -O0 -fsanitize=fuzzer-no-link
-    LINK blixard_proto)
+  blixard_precompile(blixard_fuzz_pch OPTIONS -fsanitize=fuzzer-no-link)
 endif()
 
 # blixard_fuzz(NAME DECODER PATTERN ... [ALONE FILE ...] LINK lib ... RUNS n): NAME_fuzz.cpp. The sources of the decoder
@@ -31,31 +30,26 @@ function(blixard_fuzz name)
       message(FATAL_ERROR "fuzz_${name}: there is no ${file}")
     endif()
   endforeach()
+  blixard_claim(target ${name}_fuzz.cpp)
   if(NOT fuzzable)
     return()
   endif()
   file(CONFIGURE OUTPUT with_${name}.cpp CONTENT "${decoder}" @ONLY)
-  add_executable(fuzz_${name} ${name}_fuzz.cpp ${CMAKE_CURRENT_BINARY_DIR}/with_${name}.cpp ${arg_ALONE})
+  add_executable(fuzz_${name} ${target} ${CMAKE_CURRENT_BINARY_DIR}/with_${name}.cpp ${arg_ALONE})
   target_compile_options(fuzz_${name} PRIVATE -fsanitize=fuzzer-no-link)
   # In the library a source of the decoder may stand with others that are needed: what comes first counts.
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer -Wl,--allow-multiple-definition)
-  target_link_libraries(fuzz_${name} PRIVATE blixard_fuzz ${arg_LINK})
-  blixard_links_schema(schema ${arg_LINK})
-  if(schema)
-    target_compile_options(fuzz_${name} PRIVATE -O0)
-    target_precompile_headers(fuzz_${name} REUSE_FROM blixard_fuzz_pch)
-  endif()
+  target_link_libraries(fuzz_${name} PRIVATE blixard_fuzz ${arg_LINK} blixard_proto)
+  blixard_use_precompiled(fuzz_${name} blixard_fuzz_pch)
   # The same runs each time: what is found here is found everywhere.
-  add_test(NAME fuzz_${name} COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
+  blixard_add_test(fuzz_${name} FULL COMMAND fuzz_${name} -seed=1 -runs=${arg_RUNS} -max_len=4096 -timeout=20
     -rss_limit_mb=2048 -verbosity=0 -artifact_prefix=${name}-)
-  set_tests_properties(fuzz_${name} PROPERTIES LABELS fuzz TIMEOUT 600)
 endfunction()
 
 set(raft runtime/raft/codec.cpp runtime/raft/confchange.cpp runtime/raft/wire.cpp)
 set(core runtime/raft/core*.cpp runtime/raft/log.cpp runtime/raft/tracker.cpp)
 # All of it, as the library has it together.
 get_target_property(state blixard_state SOURCES)
-list(TRANSFORM state PREPEND runtime/state/ REGEX "^[^/]")
 
 blixard_fuzz(frames DECODER messages/frame.cpp runtime/net/frame_reader.cpp LINK blixard_net RUNS 5000)
 blixard_fuzz(hello DECODER runtime/net/handshake.cpp LINK blixard_net RUNS 8000)
@@ -69,11 +63,11 @@ blixard_fuzz(wal DECODER runtime/storage/format.cpp runtime/storage/log_reader.c
 blixard_fuzz(meta DECODER runtime/storage/meta.cpp LINK blixard_storage RUNS 5000)
 blixard_fuzz(snapshot_file DECODER runtime/storage/snapshots.cpp LINK blixard_storage RUNS 4000)
 blixard_fuzz(command_line DECODER runtime/repl/build.cpp runtime/repl/complete.cpp
-  runtime/repl/parse.cpp ALONE runtime/repl/words.cpp LINK blixard_repl RUNS 4000)
+  runtime/repl/parse.cpp runtime/repl/words.cpp LINK blixard_repl RUNS 4000)
 blixard_fuzz(json_lines DECODER runtime/shell/jsonl.cpp runtime/repl/task.cpp runtime/repl/parse.cpp
   LINK blixard_shell nlohmann_json::nlohmann_json RUNS 300)
 blixard_fuzz(config DECODER runtime/base/config.cpp runtime/base/flags.cpp
-  ALONE runtime/base/settings.cpp LINK blixard_base tomlplusplus RUNS 1000)
+  runtime/base/settings.cpp LINK blixard_base tomlplusplus RUNS 1000)
 blixard_fuzz(units DECODER runtime/base/endpoint.cpp runtime/base/fault.cpp runtime/base/units.cpp
   LINK blixard_base RUNS 20000)
 blixard_fuzz(http DECODER messages/http.cpp LINK blixard_messages RUNS 20000)

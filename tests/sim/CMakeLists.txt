@@ -1,59 +1,53 @@
 # The deterministic simulation of whole nodes, see README.md.
-file(GLOB sim_sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cpp)
-list(REMOVE_ITEM sim_sources main.cpp heap.cpp)
-if(BLIXARD_TOGETHER)
-  blixard_together(sim_sources
-    "addresses.cpp admission.cpp checker.cpp clients.cpp comeback.cpp copies.cpp"
-    "driver.cpp driver_disk.cpp driver_state.cpp driver_vms.cpp ending.cpp"
-    "driver_jobs.cpp driver_suspends.cpp driver_tasks.cpp failover.cpp task_model.cpp"
-    "driver_policies.cpp policy_model.cpp"
-    "driver_hardware.cpp hardware_model.cpp"
-    "events_model.cpp foundings.cpp linear.cpp options.cpp versions.cpp vm_data.cpp"
-    "nemesis.cpp officials.cpp rights.cpp rights_model.cpp world.cpp")
+set(BLIXARD_HOT_UNIT_BYTES 260000)
+blixard_claim(sim_main main.cpp)
+# One thread: the usual heap would take half of the time for what it need not do. Sanitizers watch the usual one.
+blixard_claim(sim_heap heap.cpp)
+if(BLIXARD_SANITIZE)
+  set(sim_heap)
 endif()
-add_library(blixard_sim STATIC ${sim_sources})
-target_link_libraries(blixard_sim PUBLIC
-  blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state blixard_routing
-  blixard_own_tasks blixard_proto)
-blixard_with_schema(blixard_sim)
-
-# One thread: the usual heap would take half of the time for what it need not do. Sanitizers watch
-# the usual one.
-set(sim_heap)
-if(NOT BLIXARD_SANITIZE)
-  set(sim_heap heap.cpp)
-endif()
-
-add_executable(blixard-sim main.cpp ${sim_heap})
+set(simulated blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state)
+blixard_library(sim LINK ${simulated} blixard_routing blixard_own_tasks blixard_proto)
+add_executable(blixard-sim ${sim_main} ${sim_heap})
 target_link_libraries(blixard-sim PRIVATE blixard_sim)
+blixard_use_precompiled(blixard-sim)
+blixard_link_hot_first(blixard-sim ${simulated} blixard_messages blixard_proto)
 
-# With sanitizers .ci/run has these 200 seeds, and compares their histories with those of the release build.
-if(NOT BLIXARD_SANITIZE)
-  add_test(NAME sim_smoke COMMAND blixard-sim --seed 1 --seeds 200 --ops 500 --quiet)
-  # The same seed gives the same history in every process.
-  add_test(NAME sim_same_hash COMMAND bash -c
-    "cmp <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500) \
-         <($<TARGET_FILE:blixard-sim> --seeds 40 --ops 500)")
-  set_tests_properties(sim_smoke sim_same_hash PROPERTIES LABELS "sim" TIMEOUT 600)
-endif()
+# blixard_sim_test(NAME QUICK ALL word...): runs a simulator with QUICK seeds, and in the full tier with ALL.
+function(blixard_sim_test name quick all)
+  blixard_add_test(${name} COMMAND ${ARGN} --seeds ${quick} --quiet)
+  blixard_add_test(${name}_long COMMAND ${ARGN} --seeds ${all} --quiet FULL)
+endfunction()
+blixard_sim_test(sim_smoke 50 200 blixard-sim --ops 500)
+# The same seed gives the same history in every process.
+blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 10
+  $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
 
-# Planted bugs: the same sources once more, where runtime/base/planted.hpp can make them wrong. Only in
-# release builds: sanitizers and clang-tidy would see the same code twice.
-if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
-  add_executable(blixard-sim-mutants main.cpp ${sim_heap})
-  foreach(library blixard_sim blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state)
-    get_target_property(folder ${library} SOURCE_DIR)
-    get_target_property(sources ${library} SOURCES)
-    list(TRANSFORM sources PREPEND ${folder}/ REGEX "^[^/]")
-    target_sources(blixard-sim-mutants PRIVATE ${sources})
-    get_target_property(includes ${library} INCLUDE_DIRECTORIES)
-    target_include_directories(blixard-sim-mutants SYSTEM PRIVATE ${includes})
-    get_target_property(links ${library} LINK_LIBRARIES)
-    list(FILTER links EXCLUDE REGEX "^blixard_(consensus|peers|raft|storage|state)$")
-    target_link_libraries(blixard-sim-mutants PRIVATE ${links})
+# blixard_with_planted_bugs(NAME library...): an object library of their sources, compiled once more so that
+# runtime/base/planted.hpp can make them wrong.
+function(blixard_with_planted_bugs name)
+  add_library(${name} OBJECT)
+  foreach(library IN LISTS ARGN)
+    get_property(sources TARGET ${library} PROPERTY SOURCES)
+    get_property(links TARGET ${library} PROPERTY LINK_LIBRARIES)
+    list(REMOVE_ITEM links ${simulated} blixard_copies)
+    target_sources(${name} PRIVATE ${sources})
+    target_link_libraries(${name} PUBLIC ${links})
   endforeach()
-  target_compile_definitions(blixard-sim-mutants PRIVATE BLIXARD_PLANTED_BUGS)
-  blixard_with_schema(blixard-sim-mutants)
+  target_compile_definitions(${name} PUBLIC BLIXARD_PLANTED_BUGS)
+  blixard_use_precompiled(${name})
+endfunction()
+
+if(BLIXARD_PROFILE STREQUAL release)
+  foreach(first RANGE 1001 5000 1000)
+    blixard_add_test(sim_seeds_from_${first} COMMAND blixard-sim --seed ${first} --seeds 1000 --ops 500 --quiet FULL)
+  endforeach()
+  blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
+
+  blixard_with_planted_bugs(planted_cluster ${simulated} blixard_copies)
+  blixard_with_planted_bugs(planted_sim blixard_sim)
+  add_executable(blixard-sim-mutants ${sim_main} ${sim_heap})
+  target_link_libraries(blixard-sim-mutants PRIVATE planted_sim planted_cluster)
 
   set(founding_bugs strangers_let_in new_cluster_keeps_id former_leases_forgotten
     unknown_leases_forgotten vm_numbers_again numbers_by_state witness_beside_one
@@ -126,18 +120,15 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
     elseif(name STREQUAL lease_from_arrival)
       set(more --fault delay=0.1)
     endif()
-    add_test(NAME sim_mutants.${name}
+    blixard_add_test(sim_mutants.${name} FULL
       COMMAND blixard-sim-mutants --seed 1 --seeds 6000 --ops ${ops} --hunt --mutant ${name} ${more})
-    set_tests_properties(sim_mutants.${name} PROPERTIES LABELS "sim" TIMEOUT 300)
   endforeach()
 
   # Nothing of it is in what nodes are made of.
-  add_test(NAME sim_mutants.none_in_the_product COMMAND bash -c
+  blixard_add_test(sim_mutants.none_in_the_product FULL COMMAND bash -c
     "! nm -C $<TARGET_FILE:blixard_consensus> $<TARGET_FILE:blixard_raft> $<TARGET_FILE:blixard_storage> $<TARGET_FILE:blixard_state> \
        $<TARGET_FILE:blixard_peers> \
        | grep -E 'planted|blixard::plant' && nm -C $<TARGET_FILE:blixard-sim-mutants> | grep -q the_planted_bug")
-  set_tests_properties(sim_mutants.none_in_the_product PROPERTIES LABELS "sim")
 endif()
 
-add_subdirectory(disks)
-add_subdirectory(resting)
+blixard_subdirectories()

@@ -23,72 +23,32 @@ endif()
 add_executable(put_floor floor.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
 target_link_libraries(put_floor PRIVATE nlohmann_json::nlohmann_json)
 
-add_test(NAME bench_compare_test COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compare_test.py)
-set_tests_properties(bench_compare_test PROPERTIES LABELS bench TIMEOUT 60)
-add_test(NAME bench_e2e_smoke COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compare.py
-  --bin $<TARGET_FILE:blixard> --etcd-load ${etcd_load} --floor $<TARGET_FILE:put_floor> --smoke)
-add_test(NAME bench_availability_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/availability.py --bin $<TARGET_FILE:blixard>
-  --floor $<TARGET_FILE:put_floor> --smoke)
-add_test(NAME bench_catching_up_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/catching_up.py --bin $<TARGET_FILE:blixard> --smoke)
-add_test(NAME bench_forwarding_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/forwarding.py --bin $<TARGET_FILE:blixard>
-  --floor $<TARGET_FILE:put_floor> --smoke)
-add_test(NAME bench_large_snapshot_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/large_snapshot.py --bin $<TARGET_FILE:blixard> --smoke)
-add_test(NAME bench_beside_lists_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/beside_lists.py --bin $<TARGET_FILE:blixard> --smoke)
-add_test(NAME bench_http_api_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/http_api.py --bin $<TARGET_FILE:blixard> --smoke)
-set_tests_properties(bench_http_api_smoke PROPERTIES LABELS bench TIMEOUT 300)
-add_test(NAME bench_images_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/images.py --bin $<TARGET_FILE:blixard> --smoke)
 # Runs in a guest that has no libraries.
-if(NOT BLIXARD_SANITIZE)
-  add_executable(guest_disk guest_disk.cpp)
-  target_link_options(guest_disk PRIVATE -static)
-  add_test(NAME bench_disks_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/disks.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk>
-    --floor $<TARGET_FILE:put_floor> --smoke)
-  add_test(NAME bench_backups_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/backups.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk> --smoke)
-  add_test(NAME bench_moves_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/moves.py --bin $<TARGET_FILE:blixard> --smoke)
-  set_tests_properties(bench_backups_smoke bench_disks_smoke bench_moves_smoke PROPERTIES LABELS bench TIMEOUT 600)
-endif()
-if(NOT BLIXARD_SANITIZE)
-  add_test(NAME bench_rights_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/rights.py --bin $<TARGET_FILE:blixard> --smoke)
-  add_test(NAME bench_events_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/events.py --bin $<TARGET_FILE:blixard> --smoke)
-  set_tests_properties(bench_rights_smoke bench_events_smoke PROPERTIES LABELS bench TIMEOUT 600)
-endif()
-add_test(NAME bench_network_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/network.py --bin $<TARGET_FILE:blixard> --smoke)
-set_tests_properties(bench_network_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
-add_test(NAME bench_suspend_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/suspend.py --bin $<TARGET_FILE:blixard> --smoke)
-set_tests_properties(bench_suspend_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
-if(NOT BLIXARD_SANITIZE)
-  foreach(part screen many_viewers imports warm)
-    add_test(NAME bench_${part}_smoke COMMAND ${Python3_EXECUTABLE}
-      ${CMAKE_CURRENT_SOURCE_DIR}/${part}.py --bin $<TARGET_FILE:blixard> --smoke)
-  endforeach()
-  add_test(NAME bench_limits_smoke COMMAND ${Python3_EXECUTABLE}
-    ${CMAKE_CURRENT_SOURCE_DIR}/limits.py --bin $<TARGET_FILE:blixard> --guest $<TARGET_FILE:guest_disk> --smoke)
-  set_tests_properties(bench_screen_smoke bench_many_viewers_smoke bench_imports_smoke bench_limits_smoke
-    bench_warm_smoke PROPERTIES LABELS bench TIMEOUT 600 SKIP_RETURN_CODE 77)
-endif()
-add_test(NAME bench_many_nodes_smoke COMMAND ${Python3_EXECUTABLE}
-  ${CMAKE_CURRENT_SOURCE_DIR}/many_nodes.py --bin $<TARGET_FILE:blixard> --smoke)
-# What they ask is whether it works, not how fast: they run beside other tests.
-set_tests_properties(bench_availability_smoke bench_beside_lists_smoke bench_catching_up_smoke bench_e2e_smoke
-  bench_forwarding_smoke bench_images_smoke bench_large_snapshot_smoke bench_many_nodes_smoke
-  PROPERTIES LABELS bench TIMEOUT 300)
-set_tests_properties(bench_e2e_smoke PROPERTIES SKIP_RETURN_CODE 77)
+add_executable(guest_disk guest_disk.cpp)
+target_link_options(guest_disk PRIVATE -static)
+add_dependencies(guest_disk blixard)  # `tests/bench/all` builds what the benchmarks run
 
 add_executable(scheduler_settings scheduler.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
 target_link_libraries(scheduler_settings PRIVATE CAF::core)
-add_test(NAME bench_scheduler_smoke COMMAND scheduler_settings --smoke)
-set_tests_properties(bench_scheduler_smoke PROPERTIES LABELS bench TIMEOUT 120)
+blixard_add_test(bench_scheduler_smoke FULL COMMAND scheduler_settings --smoke)
+
+blixard_claim(compare_test compare_test.py)
+blixard_add_test(bench_compare_test FULL COMMAND ${Python3_EXECUTABLE} ${compare_test})
+
+# smoke(NAME [argument...]): asks whether the benchmark NAME.py works, not how fast.
+function(smoke name)
+  blixard_add_test(bench_${name}_smoke FULL
+    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py --bin $<TARGET_FILE:blixard> ${ARGN} --smoke)
+endfunction()
+set(floor --floor $<TARGET_FILE:put_floor>)
+set(guest --guest $<TARGET_FILE:guest_disk>)
+smoke(compare --etcd-load ${etcd_load} ${floor})
+smoke(availability ${floor})
+smoke(forwarding ${floor})
+smoke(disks ${guest} ${floor})
+smoke(backups ${guest})
+smoke(limits ${guest})
+foreach(name beside_lists catching_up events http_api images imports large_snapshot many_nodes many_viewers moves
+    network rights screen suspend warm)
+  smoke(${name})
+endforeach()

@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
 """Nodes that crash, or lose frames, at a named point of their code (BLIXARD_FAULTS).
 
-The binary is the node with its fault points compiled in. A VM whose node dies between deciding to
+Every profile but release has the fault points. A VM whose node dies between deciding to
 start it and having started it runs once, and is not lost; frames that get lost change no outcome.
 """
-import os
 import pathlib
-import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -26,24 +24,8 @@ class FaultPoints(Case):
         node.env = {"BLIXARD_FAULTS": faults} if faults else {}
         return node.start()
 
-    def test_only_a_build_with_fault_points_has_any_and_it_says_so(self):
-        cluster = self.cluster(1)
-        self.assertIs(cluster[0].ready["fault_points"], True)
-        begin = [os.environ["BLIXARD_RELEASE"], "node", "--id", "9", "--bootstrap", "--data-dir"]
-        listen = ["--bind", "127.0.0.1:0", "--metrics", "127.0.0.1:0"]
-        released = subprocess.Popen(
-            [*begin, str(self.folder / "released"), *listen],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            env={**os.environ, "BLIXARD_ACCEL": "tcg", "BLIXARD_FAULTS": "wal.sync=crash"},
-        )
-        try:
-            self.assertIn(b'"fault_points":false', released.stdout.readline())
-        finally:
-            released.kill()
-            released.wait()
-            released.stdout.close()
+    def test_the_ready_line_says_that_there_are_fault_points(self):
+        self.assertIs(self.cluster(1)[0].ready["fault_points"], True)
 
     def test_a_fault_that_makes_no_sense_is_an_error_of_the_configuration(self):
         node = Node(self.folder, 1, [], {"BLIXARD_FAULTS": "wal.sync=explode"})

@@ -9,17 +9,22 @@ import sys
 import tempfile
 import unittest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 RULES = ROOT / "scripts" / "rules"
 
 
-def complaints(path, text, mode=0o644):
-    """What scripts/rules says about a tree that holds this one file."""
+def complaints(path, text, mode=0o644, others=None):
+    """What scripts/rules says about a tree that holds this one file, and the `others` by their paths."""
     with tempfile.TemporaryDirectory(prefix="blixard-rules.") as root:
         file = pathlib.Path(root, path)
         file.parent.mkdir(parents=True)
         file.write_text(text)
         file.chmod(mode)
+        for other, content in (others or {}).items():
+            pathlib.Path(root, other).write_text(content)
         run = subprocess.run([sys.executable, RULES, root], stdout=subprocess.PIPE, text=True,
                              check=False)
         assert (run.returncode == 1) == bool(run.stdout), run
@@ -128,10 +133,34 @@ class RulesTest(unittest.TestCase):
         self.assertTrue(complaints("runtime/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")
                         .startswith("runtime/raft/a.cpp:4: "))
 
+    def test_a_renamed_folder_does_not_end_its_checks(self):
+        said = complaints("runtime/paxos/a.cpp", '// Idea.\n#include "runtime/vm/a.hpp"\n',
+                          others={"CMakeLists.txt": ""})
+        self.assertIn("the rules name runtime/raft/, which is not in the tree", said)
+        self.assertIn("the rules name runtime/repl/token.cpp, which is not in the tree", said)
+        self.assertIn("runtime/paxos/ has no rules", said)
+        self.assertIn("runtime/paxos/ may not include runtime/vm/", said)
+
+    def test_a_private_name_is_unique_in_its_folder(self):
+        def private(code):
+            return f"// Idea.\nnamespace {{\n{code}\n}}  // namespace\n"
+
+        ours = private("std::vector<int> list(int a) {}")
+        for name, text, clashes in (
+            ("a.cpp", private("constexpr std::array list{1, 2};"), True),
+            ("a.cpp", private("struct list {};"), True),
+            ("a.hpp", "// Idea.\n#pragma once\n[[nodiscard]] int list(bool a);\n", True),
+            ("a.cpp", private("int other() {\n  int list = 0;\n}"), False),
+            ("a.cpp", private("int thing::list() {}"), False),
+        ):
+            with self.subTest(text):
+                said = complaints("runtime/vm/b.cpp", ours, others={f"runtime/vm/{name}": text})
+                self.assertEqual(said, f"runtime/vm/b.cpp:3: `list` is also declared in {name}\n" if clashes else "")
+
     def test_a_script_can_be_run(self):
         self.assertIn("chmod +x", complaints("tests/a.py", "#!/usr/bin/env python3\n"))
         self.assertEqual(complaints("tests/a.py", "#!/usr/bin/env python3\n", mode=0o755), "")
 
 
 if __name__ == "__main__":
-    unittest.main()
+    main()

@@ -1,43 +1,17 @@
 # The simulation of disks with copies on several hosts, see README.md.
-file(GLOB disks_sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.cpp)
-list(REMOVE_ITEM disks_sources main.cpp)
-if(BLIXARD_TOGETHER)
-  blixard_together(disks_sources
-    "cluster.cpp guard.cpp guard_moves.cpp guest.cpp host.cpp"
-    "memory.cpp moves.cpp options.cpp trouble.cpp verify.cpp wire.cpp world.cpp")
-endif()
-add_library(blixard_disks_sim STATIC ${disks_sources})
-target_link_libraries(blixard_disks_sim PUBLIC blixard_copies blixard_state blixard_proto)
-blixard_with_schema(blixard_disks_sim)
-
-# As tests/sim has it: one thread needs no usual heap, sanitizers watch it.
-set(disks_heap)
-set(disks_seeds 400)
-if(BLIXARD_SANITIZE)
-  set(disks_seeds 40)
-else()
-  set(disks_heap ${CMAKE_CURRENT_SOURCE_DIR}/../heap.cpp)
-endif()
-
-add_executable(blixard-disks-sim main.cpp ${disks_heap})
+blixard_library(disks_sim LINK blixard_copies blixard_state blixard_proto)  # with main()
+add_executable(blixard-disks-sim ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
 target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
+blixard_link_hot_first(blixard-disks-sim blixard_copies blixard_messages blixard_proto)
 
-add_test(NAME disks_sim_smoke COMMAND blixard-disks-sim --seeds ${disks_seeds} --quiet)
-math(EXPR verify_seeds "${disks_seeds} / 4")
-add_test(NAME disks_sim_verify COMMAND blixard-disks-sim --verify --seeds ${verify_seeds} --quiet)
-add_test(NAME disks_sim_moves COMMAND blixard-disks-sim --moves --seeds ${verify_seeds} --quiet)
-set_tests_properties(disks_sim_smoke disks_sim_verify disks_sim_moves PROPERTIES LABELS "sim" TIMEOUT 600)
+blixard_sim_test(disks_sim_smoke 40 400 blixard-disks-sim)
+blixard_sim_test(disks_sim_verify 10 100 blixard-disks-sim --verify)
+blixard_sim_test(disks_sim_moves 10 100 blixard-disks-sim --moves)
 
-# Planted bugs: as tests/sim has them, with the sources of what is decided compiled once more.
-if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
-  get_target_property(copies_sources blixard_copies SOURCES)
-  list(TRANSFORM copies_sources PREPEND ${CMAKE_SOURCE_DIR}/runtime/copies/ REGEX "^[^/]")
-  add_executable(blixard-disks-sim-mutants main.cpp ${disks_heap} ${disks_sources}
-    ${copies_sources} ${CMAKE_SOURCE_DIR}/runtime/state/copies.cpp
-    ${CMAKE_SOURCE_DIR}/runtime/state/hand_over.cpp)
-  target_link_libraries(blixard-disks-sim-mutants PRIVATE blixard_messages blixard_proto)
-  target_compile_definitions(blixard-disks-sim-mutants PRIVATE BLIXARD_PLANTED_BUGS)
-  blixard_with_schema(blixard-disks-sim-mutants)
+if(BLIXARD_PROFILE STREQUAL release)
+  blixard_with_planted_bugs(planted_disks_sim blixard_disks_sim)
+  add_executable(blixard-disks-sim-mutants ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
+  target_link_libraries(blixard-disks-sim-mutants PRIVATE planted_disks_sim planted_cluster)
 
   # Each must be found in 4,000 seeds (README.md has how many it took).
   set(of_moves handed_over_early handed_over_open closed_while_it_may_run handed_to_old_copy
@@ -68,8 +42,7 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT BLIXARD_SANITIZE)
         list(APPEND more --without ${fault})
       endforeach()
     endif()
-    add_test(NAME disks_sim_mutants.${name}
+    blixard_add_test(disks_sim_mutants.${name} FULL
       COMMAND blixard-disks-sim-mutants --seeds 4000 --hunt --mutant ${name} ${more})
-    set_tests_properties(disks_sim_mutants.${name} PROPERTIES LABELS "sim" TIMEOUT 300)
   endforeach()
 endif()

@@ -1,1 +1,1 @@
-blixard_test(backups_test SOURCES target_test.cpp run_test.cpp LINK blixard_backups)
+blixard_test(backups_test LINK blixard_backups)

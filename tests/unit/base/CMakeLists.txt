@@ -1,7 +1,4 @@
-blixard_test(base_units_test SOURCES units_test.cpp descriptors_test.cpp endpoint_test.cpp fair_queue_test.cpp ipv4_test.cpp ipv6_test.cpp lost_ticks_test.cpp names_test.cpp nesting_test.cpp suggest_test.cpp utf8_test.cpp LINK blixard_base)
-blixard_test(base_config_test SOURCES config_test.cpp settings_file_test.cpp LINK blixard_base)
-target_compile_definitions(base_config_test PRIVATE BLIXARD_SOURCES="${CMAKE_SOURCE_DIR}")
-blixard_test(base_published_test SOURCES published_test.cpp replaced_test.cpp steady_page_test.cpp LINK blixard_base)
+# These change the signal handlers of their process.
 blixard_test(base_stop_signals_test SOURCES stop_signals_test.cpp LINK blixard_base)
-blixard_test(base_system_test SOURCES process_test.cpp system_test.cpp LINK blixard_base)
-blixard_test(base_calendar_test SOURCES calendar_test.cpp LINK blixard_base blixard_calendar)
+blixard_test(base_test LINK blixard_base blixard_calendar)
+target_compile_definitions(base_test PRIVATE BLIXARD_SOURCES="${CMAKE_SOURCE_DIR}")

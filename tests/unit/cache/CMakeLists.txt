@@ -1,1 +1,1 @@
-blixard_test(cache_test SOURCES caches_test.cpp versioned_cache_test.cpp LINK blixard_cache)
+blixard_test(cache_test LINK blixard_cache)

@@ -1,1 +1,2 @@
-blixard_test(client_test SOURCES client_test.cpp fake_node.cpp LINK blixard_client blixard_shell)
+blixard_library(fake_node SOURCES fake_node.cpp LINK blixard_client blixard_proto)
+blixard_test(client_test LINK blixard_client blixard_shell blixard_fake_node)

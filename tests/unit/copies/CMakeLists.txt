@@ -1,4 +1,1 @@
-file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cpp)
-blixard_test(copies_test
-  SOURCES ${sources} ${CMAKE_SOURCE_DIR}/tests/bench/allocations.cpp
-  LINK blixard_copies)
+blixard_test(copies_test LINK blixard_copies blixard_bench_support)

@@ -1,1 +1,1 @@
-blixard_test(words_test SOURCES events_test.cpp reasons_test.cpp shown_test.cpp LINK blixard_words)
+blixard_test(words_test LINK blixard_words)

@@ -1,0 +1,18 @@
+#!/usr/bin/env python3
+"""The release build has no fault points: BLIXARD_FAULTS does nothing to it."""
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from harness import Case, main  # noqa: E402
+
+
+class Release(Case):
+    def test_it_says_that_it_has_no_fault_points_and_writes_despite_one(self):
+        cluster = self.cluster(1, env={"BLIXARD_FAULTS": "wal.sync=crash"})
+        self.assertIs(cluster[0].ready["fault_points"], False)
+        cluster.ok("kv", "put", "k", "v")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""The real cloud-init and the real agent in a Debian guest: it is who it was told to be, lets in who may,
+holds its file systems still for a snapshot, and uses a processor that it gets while it runs. Copies of its memory are
+machines of their own.
+
+Emulated, it takes minutes, most of them waiting for the guest. The image is made of Debian's packages by
+mmdebstrap, once, and kept in ~/.cache/blixard/debian ($XDG_CACHE_HOME).
+"""
+import fcntl
+import hashlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import time
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import lan  # noqa: E402
+from console_test import Client  # noqa: E402
+from harness import Case, eventually, main  # noqa: E402
+from identity_test import RANDOM, answers, has_begun, says  # noqa: E402
+
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
+IMAGE = CACHE / "blixard" / "debian"
+PACKAGES = (
+    "cloud-init,linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,openssh-server,sudo,qemu-guest-agent"
+)
+BOOT_SECONDS = 900  # emulated, on a machine that does other things too
+ANSWER_SECONDS = 20
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f me"
+
+# A line each: host name, machine-id, the key that sshd offers at $0 and the one on the disk, addresses, random bytes.
+WHO = f"""hostname; cat /etc/machine-id
+ssh-keyscan -T {BOOT_SECONDS} -t ed25519 $0 | cut -d' ' -f3; cut -d' ' -f2 /etc/ssh/ssh_host_ed25519_key.pub
+echo $(ip -4 -o addr show eth0 | awk -F'[ /]+' '{{print $4}}'); {RANDOM}"""
+HAS_LEASE = "until grep -qsx ADDRESS=$0 /run/systemd/netif/leases/*; do sleep 0.5; done"
+
+# Only what is asked for: no search for the sources of other clouds, and nothing else that takes a minute here.
+SETTINGS = "datasource_list: [NoCloud]\nssh_genkeytypes: [ed25519]\nlocale: false\n"
+PATIENCE = "[Manager]\nDefaultDeviceTimeoutSec=1h\nDefaultTimeoutStartSec=1h\n"  # the console's device is late
+DRIVERS = "virtio_pci\nvirtio_blk\next4\n"
+UNUSED = ("apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer",
+          "e2scrub_reap.service", "fstrim.timer", "systemd-pstore.service")
+
+
+def make_root(root):
+    """Debian in that folder, ready for its first boot."""
+    customize = [
+        f"printf '%s' '{DRIVERS}' > \"$1/etc/initramfs-tools/modules\"",
+        "echo MODULES=list > \"$1/etc/initramfs-tools/conf.d/here\"",
+        "chroot \"$1\" update-initramfs -u",
+        f"chroot \"$1\" systemctl mask {' '.join(UNUSED)}",
+        f"printf '%s' '{SETTINGS}' > \"$1/etc/cloud/cloud.cfg.d/90_here.cfg\"",
+        f"printf '%s' '{PATIENCE}' > \"$1/etc/systemd/system.conf\"",
+    ]
+    # In a mount namespace of its own: whatever becomes of it, no /dev of this host stays mounted there.
+    subprocess.run(
+        ["unshare", "--mount", "mmdebstrap", "--variant=minbase", f"--include={PACKAGES}",
+         *(f"--customize-hook={line}" for line in customize), "bookworm", root],
+        stdin=subprocess.DEVNULL, check=True,
+    )  # fmt: skip
+
+
+def make_image():
+    """vmlinuz, initrd.img and root.img in IMAGE, unless they are there, made as they are now."""
+    recipe = hashlib.sha256(repr((PACKAGES, SETTINGS, PATIENCE, DRIVERS, UNUSED)).encode()).hexdigest()
+    IMAGE.mkdir(parents=True, exist_ok=True)
+    with open(IMAGE / "lock", "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        made = IMAGE / "recipe"
+        if made.exists() and made.read_text() == recipe:
+            return
+        if shutil.which("mmdebstrap") is None or os.geteuid() != 0:
+            raise unittest.SkipTest("the image takes mmdebstrap and root")
+        made.unlink(missing_ok=True)
+        root = IMAGE / "root"
+        shutil.rmtree(root, ignore_errors=True)
+        make_root(root)
+        for name in ("vmlinuz", "initrd.img"):
+            shutil.copy(next((root / "boot").glob(f"{name}-*")), IMAGE / name)
+        with open(IMAGE / "root.img", "wb") as file:
+            file.truncate(2 << 30)
+        subprocess.run(["mke2fs", "-q", "-t", "ext4", "-d", root, IMAGE / "root.img"], check=True)
+        shutil.rmtree(root)
+        made.write_text(recipe)
+
+
+def setUpModule():
+    lan.need("nft", "busybox")
+    make_image()  # which needs the outside
+    lan.enter()
+
+
+class Talk(Client):
+    def says(self, text, answer):
+        """Types it, again and again where nobody answers: `login` drops what comes before it is
+        ready. Returns what came since."""
+        begin = len(self.seen)
+
+        def answered():
+            self.type(text)
+            end = time.monotonic() + ANSWER_SECONDS
+            while time.monotonic() < end:
+                if re.search(answer, self.seen[begin:]):
+                    return self.seen[begin:].decode(errors="replace")
+                time.sleep(0.1)
+            return None
+
+        return eventually(lambda: f"{answer} in {self.seen[begin:]}", answered, BOOT_SECONDS)
+
+
+class CloudInit(Case):
+    def logs(self, cluster):
+        return "\n".join(cluster.ok("vm", "logs", "web", "-n", "3000")["lines"])
+
+    def comes_up(self, cluster, times):
+        eventually(
+            lambda: f"it comes up: {self.logs(cluster)[-3000:]}",
+            lambda: self.logs(cluster).count("finished at") >= times,
+            BOOT_SECONDS,
+        )
+
+    def test_a_guest_sets_itself_up_once_and_lets_its_user_in(self):
+        secret = subprocess.run(
+            ["openssl", "passwd", "-6", "open sesame"], capture_output=True, text=True, check=True
+        ).stdout.strip()
+        key = self.folder / "me.pub"
+        key.write_text(KEY + "\n")
+        cluster = self.cluster(1, "--backend", "qemu", "--network", "routed")
+        cluster.ok("image", "add", "debian", "--on-node", str(IMAGE / "root.img"))
+        cluster.ok(
+            "vm", "create", "web", "--memory", "512M", "--kernel", str(IMAGE / "vmlinuz"),
+            "--initrd", str(IMAGE / "initrd.img"), "--append", "root=/dev/vda rw",
+            "--image", "debian", "--hostname", "www", "--user", "alice",
+            "--ssh-key", str(key), "--password-hash", secret,
+        )  # fmt: skip
+        self.comes_up(cluster, 1)
+        self.assertIn("DataSourceNoCloud", self.logs(cluster))
+        guest = Talk(cluster[0], "web")
+        self.addCleanup(guest.end)
+        self.logs_in(guest)
+        seen = guest.says(
+            "cat .ssh/authorized_keys /var/lib/cloud/data/instance-id; sudo id -u; echo en''d\n",
+            rb"\nend\r",
+        )
+        self.assertIn(KEY, seen)
+        uuid = cluster.ok("vm", "show", "web")["uuid"]
+        self.assertIn(uuid, seen)
+        self.assertTrue(cluster.ok("snapshot", "create", "web", "before")["frozen"])
+        self.has_copies_of_their_own(cluster)
+        self.assertIsNone(cluster.ok("vm", "set", "web", "--vcpus", "2")["runs_as"])
+        guest.says("echo now $(nproc)\n", rb"\nnow 2\r|\rnow 2\r")
+        cluster.ok("vm", "restart", "web")
+        self.comes_up(cluster, 2)
+        self.logs_in(guest)
+        seen = guest.says("ls /var/lib/cloud/instances; echo on''ce\n", rb"\nonce\r")
+        self.assertEqual(re.findall(r"[0-9a-f]{8}-[0-9a-f-]{27}", seen), [uuid])
+
+    def has_copies_of_their_own(self, cluster):
+        says(cluster, "web", "systemctl start systemd-networkd")
+        address = cluster.ok("vm", "show", "web")["nics"][0]["address"]
+        answers(address)
+        known = [says(cluster, "web", WHO, address).splitlines()]
+        cluster.ok("snapshot", "create", "web@warm", "--memory", timeout=BOOT_SECONDS)
+        for name in ("one", "two"):
+            cluster.ok("vm", "create", name, "--image", "web@warm", timeout=BOOT_SECONDS)
+            shown = has_begun(cluster, name)
+            self.assertEqual(shown["warm"]["state"], "warm", shown["warm"])
+            address = shown["nics"][0]["address"]
+            answers(address)
+            says(cluster, name, HAS_LEASE, address)
+            known.append(says(cluster, name, WHO, address).splitlines())
+            host, _, offered, key, addresses, _ = known[-1]
+            self.assertEqual((host, offered, addresses), (name, key, address))
+            cluster.ok("vm", "delete", name, "--force", timeout=BOOT_SECONDS)
+        for of_all in zip(*known, strict=True):
+            self.assertEqual(len(set(of_all)), 3, of_all)
+
+    def logs_in(self, guest):
+        guest.says("alice\n", rb"Password:")
+        guest.says("open sesame\n", rb"alice@www:~\$")
+
+
+if __name__ == "__main__":
+    main()
