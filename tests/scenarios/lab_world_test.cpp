@@ -9,13 +9,14 @@
 #include <string>
 
 #include "tests/scenarios/lab_world.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::raft::lab {
 namespace {
 
 struct seeds {
   std::uint64_t first = 1;
-  std::uint64_t count = 80;
+  std::uint64_t count = is_quick_tier() ? 10 : 80;
 };
 
 seeds chosen() {

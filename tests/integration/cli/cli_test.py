@@ -5,15 +5,20 @@ Needs BLIXARD_BIN. Times are bounded generously: nothing here measures speed.
 import base64
 import json
 import os
+import pathlib
 import re
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
 import urllib.request
 
 from node import BIN, PATIENCE, Node, free_port, run
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
 
 
 def wait_until_unread(address):
@@ -605,11 +610,13 @@ class NodeFlags(unittest.TestCase):
             code, out, err = run(*words)
             self.assertEqual((code, err), (0, ""), words)
             self.assertGreater(len(out), 40)
-        self.assertTrue(re.fullmatch(r"blixard \d+\.\d+\.\d+\n", run("version")[1]))
+        profile = pathlib.Path(BIN).parents[1].name  # build/PROFILE/apps/blixard
+        note = "" if profile == "release" else rf" \({profile} build\)"
+        self.assertRegex(run("version")[1], rf"\Ablixard \d+\.\d+\.\d+{note}\n\Z")
         code, _, err = run("ndoe")
         self.assertEqual(code, 2)
         self.assertIn("did you mean node?", err)
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

@@ -11,6 +11,7 @@ import pexpect
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import BIN, PATIENCE, environment  # noqa: E402
+from suite import main  # noqa: E402
 
 FILES = pathlib.Path(__file__).resolve().parents[3] / "apps/package"
 
@@ -43,4 +44,4 @@ class Completion(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

@@ -3,16 +3,21 @@
 Needs BLIXARD_BIN.
 """
 import os
+import pathlib
 import re
 import shutil
 import signal
 import stat
+import sys
 import tempfile
 import unittest
 
 import pexpect
 
 from node import BIN, PATIENCE, Node, run
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
 
 PROMPT = r"blixard n1 leader t\d+> "
 CTRL_C, CTRL_D, TAB, UP = "\x03", "\x04", "\t", "\x1b[A"
@@ -309,4 +314,4 @@ class ShellInTheNode(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

@@ -6,27 +6,21 @@ program leading. Once all members are new, the cluster's level rises, and the re
 not let in any more.
 """
 import json
-import os
 import pathlib
 import subprocess
 import sys
-import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from certificates import Certificates  # noqa: E402
 from harness import BIN, Case, Cluster, Exited, Node, environment, eventually, main, run  # noqa: E402
+from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-RELEASED = os.environ.get("BLIXARD_RELEASED") or str(
-    ROOT.parent / "shared" / "compat" / "blixard-d13cc1e"
-)
 TODAY = BIN
 
 
-@unittest.skipUnless(
-    os.access(RELEASED, os.X_OK), f"nothing was tested: the released program is not at {RELEASED}"
-)
+@needs_release
 class MixedVersions(Case):
     def start(self, *programs):
         cluster = Cluster(self.folder, ["--backend", "process", "--vcpus", "16"])

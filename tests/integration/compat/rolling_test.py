@@ -2,22 +2,18 @@
 """Hosts are updated one after the other, from the released program, while the cluster is used: every
 write is acknowledged and no VM restarts, on the way there, half way back, and there again.
 """
-import os
 import pathlib
 import shutil
 import sys
 import threading
-import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main, start_ticks  # noqa: E402
+from released import RELEASED, needs_release  # noqa: E402
 from session import Session  # noqa: E402
 
-RELEASED = os.environ.get("BLIXARD_RELEASED") or str(
-    ROOT.parent / "shared" / "compat" / "blixard-d13cc1e"
-)
 TODAY = BIN
 WRITE_EVERY = 0.1  # seconds
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
@@ -52,9 +48,7 @@ class Writer(threading.Thread):
         self.session.close()
 
 
-@unittest.skipUnless(
-    os.access(RELEASED, os.X_OK), f"nothing was tested: the released program is not at {RELEASED}"
-)
+@needs_release
 class RollingUpdate(Case):
     def start(self):
         cluster = Cluster(self.folder, ["--vcpus", "8", "--backend", "process", "--backend", "qemu"])

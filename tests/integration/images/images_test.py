@@ -21,7 +21,7 @@ SMALL = ("--memory", "32M", "--vcpus", "1")
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Images(Case):
@@ -202,7 +202,7 @@ class Images(Case):
         made = shutil.which("mkfs.ext4") and subprocess.run(["mkfs.ext4", "-q", small], check=False)
         mount = ["mount", "-o", "loop", small, images]
         if not made or subprocess.run(mount, capture_output=True, check=False).returncode != 0:
-            self.skipTest("nothing was tested: mounting is not permitted")
+            self.skipTest("mounting is not permitted")
         self.addCleanup(subprocess.run, ["umount", "--lazy", images], check=False)
         cluster = self.cluster(1)
         large = self.file("large.raw", counting_disk.image() + b"x" * (20 << 20))

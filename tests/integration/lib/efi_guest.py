@@ -41,7 +41,7 @@ def need():
     if not os.path.exists("/usr/share/OVMF/OVMF_CODE_4M.fd"):
         missing.append("ovmf")
     if missing:
-        raise unittest.SkipTest(f"nothing was tested: not installed: {', '.join(missing)}")
+        raise unittest.SkipTest(f"not installed: {', '.join(missing)}")
 
 
 def loader(folder):

@@ -27,11 +27,13 @@ import urllib.error
 import urllib.request
 
 import guests
+from suite import SEED, Timeout, full, main  # noqa: F401 (the tests import them from here)
 
 BIN = os.environ["BLIXARD_BIN"]
-SEED = int(os.environ.get("TEST_SEED") or random.SystemRandom().randrange(1, 1 << 31))
 PATIENCE = 60  # seconds for anything that should happen soon
 LOG_TAIL_LINES = 60
+CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
+CRASH_TEXT = re.compile(rb"check failed: |Sanitizer|runtime error: |terminate called")
 
 
 def environment(**more):
@@ -51,7 +53,7 @@ def eventually(what, holds, seconds=PATIENCE):
             return result
         waited = time.monotonic() - begun
         if waited > seconds:
-            raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}")
+            raise Timeout(f"not within {seconds} s: {what() if callable(what) else what}")
         time.sleep(min(max(0.05, waited / 16), 1))
 
 
@@ -139,7 +141,10 @@ class Node:
     A restart takes the port of the first start again, so that its peers find it.
     """
 
+    made = []  # all nodes of this process
+
     def __init__(self, folder, number, flags, env=None):
+        Node.made.append(self)
         self.number, self.flags, self.env = number, list(flags), env or {}
         self.data = pathlib.Path(folder) / f"node{number}"
         self.log_path = pathlib.Path(folder) / f"node{number}.log"
@@ -148,6 +153,7 @@ class Node:
         self.process, self.events, self.ready = None, None, None
         self.client_env = {}  # of the commands that ask it
         self.program = BIN
+        self.former = []  # its earlier processes
 
     def command(self, *more):
         return [
@@ -176,6 +182,7 @@ class Node:
         env = {"BLIXARD_HTTP": self.http}  # released programs refuse the flag
         if "process" in command and "qemu" not in command:
             env["BLIXARD_QEMU"] = "none"  # asking it what it can do is most of a start
+        self.former += [self.process] if self.process else []
         self.process = subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
@@ -207,7 +214,7 @@ class Node:
         try:
             return self.events.get(timeout=timeout)
         except queue.Empty:
-            raise AssertionError(f"node {self.number} said nothing for {timeout} s") from None
+            raise Timeout(f"node {self.number} said nothing for {timeout} s") from None
 
     @property
     def pid(self):
@@ -215,6 +222,11 @@ class Node:
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
+
+    def has_crashed(self):
+        codes = [process.poll() for process in [*self.former, self.process] if process]
+        logged = self.log_path.exists() and CRASH_TEXT.search(self.log_path.read_bytes())
+        return bool(logged) or any(code and -code in CRASH_SIGNALS for code in codes)
 
     def kill(self):
         """kill -9, and waits for the end."""
@@ -411,6 +423,7 @@ class Case(unittest.TestCase):
 
     def _end_all(self):
         if self._bad() > self._bad_before:
+            self.may_retry = not any(node.has_crashed() for node in Node.made)
             self.say_what_happened()
         for cluster in self.clusters:
             cluster.end()
@@ -478,8 +491,3 @@ class SharedCluster(Case):
                 file=sys.stderr,
             )
         super().say_what_happened()
-
-
-def main():
-    print(f"seed {SEED}", file=sys.stderr)
-    unittest.main(verbosity=2)

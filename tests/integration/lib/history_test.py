@@ -3,6 +3,7 @@
 import unittest
 
 from history import Operation, check
+from suite import main
 
 
 def put(value, begin, end, index=0, outcome="ok", key="k"):
@@ -72,4 +73,4 @@ class HistoryTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    main()

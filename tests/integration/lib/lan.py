@@ -26,14 +26,14 @@ def need(*programs):
     """Skips the module where one of them is missing, or the user may make no networks."""
     missing = [p for p in ("ip", "nsenter", *programs) if shutil.which(p) is None]
     if missing or os.geteuid() != 0:
-        raise unittest.SkipTest(f"nothing was tested: {missing or 'root'} is needed")
+        raise unittest.SkipTest(f"{missing or 'root'} is needed")
 
 
 def enter():
     """From here on this process is on a network of its own, which ends with it. To be called before
     any thread is started. Skips the module where that is forbidden."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
-        raise unittest.SkipTest(f"nothing was tested: unshare: {os.strerror(ctypes.get_errno())}")
+        raise unittest.SkipTest(f"unshare: {os.strerror(ctypes.get_errno())}")
     sh("ip", "-batch", "-", input="link set lo up\nlink add lan type bridge\nlink set lan up\n"
        f"addr add {TEST}/24 dev lan\n")
 

@@ -8,6 +8,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 import recording_disk  # noqa: E402
+from suite import main  # noqa: E402
 
 
 class Consoles(unittest.TestCase):
@@ -58,4 +59,4 @@ class Consoles(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    main()

@@ -13,6 +13,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from harness import eventually  # noqa: E402
 from vm_watch import VmWatch, lone_command  # noqa: E402
+from suite import main  # noqa: E402
 
 
 class Watch(unittest.TestCase):
@@ -95,4 +96,4 @@ class Watch(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

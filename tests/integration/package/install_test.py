@@ -13,8 +13,11 @@ import sys
 import tempfile
 import unittest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import full, main  # noqa: E402
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-BUILD = pathlib.Path(sys.argv.pop()) if len(sys.argv) > 1 else ROOT / "build/release"
+BUILD = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1]
 # In a mount namespace of its own an empty folder lies over the checkout.
 WITHOUT_CHECKOUT = ["unshare", "--mount", "sh", "-c", f'mount -t tmpfs tmpfs "{ROOT}" && cd / && exec "$@"', "sh"]
 
@@ -40,6 +43,7 @@ def run_a_vm(program, data):
         node.stdout.close()
 
 
+@full
 class GitAddress(unittest.TestCase):
     def test_a_clone_is_built_installed_and_deleted_and_the_program_runs_a_vm(self):
         folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-git."))
@@ -103,4 +107,4 @@ class Install(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

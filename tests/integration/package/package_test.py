@@ -3,17 +3,23 @@
 order of their names. The guest is that of scripts/guest, emulated.
 """
 import functools
+import os
 import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
 
 from machine import Machine, NoMachine
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+PROFILE = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1].name
 SETTINGS = "etc/blixard/node.toml"
 DEADLINE_SECONDS = 120
 
@@ -24,7 +30,7 @@ def package():
 
 
 def pack():
-    made = subprocess.run([ROOT / "scripts/package"], check=True, stdout=subprocess.PIPE, text=True)
+    made = subprocess.run([ROOT / "scripts/package", PROFILE], check=True, stdout=subprocess.PIPE, text=True)
     return pathlib.Path(made.stdout.strip())
 
 
@@ -207,4 +213,4 @@ class Service(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

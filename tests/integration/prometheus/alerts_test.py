@@ -3,8 +3,12 @@
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
 
 ALERTS = pathlib.Path(__file__).resolve().parents[3] / "metrics/alerts"
 DESCRIPTION = re.compile(r" +description: >-\n(?: {12}\S.*\n)+")
@@ -39,4 +43,4 @@ class Alerts(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

@@ -24,12 +24,16 @@ import tempfile
 import time
 import unittest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/release/apps/blixard"))
+BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/dev/apps/blixard"))
 PAGES = ("README.md", "apps/README.md", "runtime/net/README.md")
 README = "\n".join((ROOT / page).read_text() for page in PAGES)
 # Nodes do not try KVM: where it does not work, as in many virtual machines, that takes 5 s at each start.
-ENVIRONMENT = {**os.environ, "BLIXARD_ACCEL": "tcg", "NO_COLOR": "1"}
+ENVIRONMENT = {**os.environ, "BLIXARD_ACCEL": "tcg", "NO_COLOR": "1",
+               "BLIXARD_RUN_PROFILE": pathlib.Path(BIN).parents[1].name}
 SECONDS = 600  # for anything: scripts build what is not there yet
 PROMPT = re.compile(r"(blixard n\d \w+ t\d+> |\$ )")
 PICTURE = ROOT / "apps/session.svg"
@@ -262,14 +266,6 @@ class Run(Case):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("3 of 3", done.stdout)
 
-    def test_every_test_is_found_by_the_script_for_it(self):
-        [[script]] = shell_lines("test")
-        done = subprocess.run(
-            [script, "-N"], cwd=ROOT, text=True, capture_output=True, timeout=SECONDS
-        )
-        self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertGreater(int(re.search(r"Total Tests: (\d+)", done.stdout)[1]), 30)
-
 
 class OneNodePerMachine(Case):
     def start(self, words, first, bind=("--bind", "127.0.0.1:0")):
@@ -389,4 +385,4 @@ class OneNodePerMachine(Case):
 if __name__ == "__main__":
     if sys.argv[1:] == ["--picture"]:
         sys.exit(0 if PICTURE.write_text(picture()) else 1)
-    unittest.main(verbosity=2)
+    main()

@@ -6,6 +6,9 @@ import pathlib
 import sys
 import unittest
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
+
 SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "scripts" / "profile"
 sys.dont_write_bytecode = True
 LOADER = importlib.machinery.SourceFileLoader("profile_script", str(SCRIPT))
@@ -44,4 +47,4 @@ class ProfileTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    main()

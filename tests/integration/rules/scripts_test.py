@@ -10,8 +10,12 @@ import pwd
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 KERNEL = "linux-image-6.1.0-cloud-amd64"
@@ -122,7 +126,7 @@ class Build(Case):
         return root
 
     def build(self, root):
-        built = run(root / "scripts/build")
+        built = run(root / "scripts/build", "--target", "all")
         self.assertEqual(built.returncode, 0, built.stderr)
         return built
 
@@ -135,7 +139,7 @@ class Build(Case):
         tool.write_text("#!/bin/sh\n")
         tool.chmod(0o755)
         self.assertNotIn(f"there is {tool}", self.build(first).stdout, "no package has changed")
-        os.utime(first / "build/release/configured", (0, 0))
+        os.utime(first / "build/dev/configured", (0, 0))
         self.assertIn(f"there is {tool}", self.build(first).stdout)
 
     def test_works_in_a_copy_of_a_checkout_that_was_built(self):
@@ -150,4 +154,4 @@ class Build(Case):
 
 
 if __name__ == "__main__":
-    unittest.main(verbosity=2)
+    main()

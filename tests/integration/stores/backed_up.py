@@ -15,7 +15,7 @@ class BackedUp(Case):
     def setUp(self):
         super().setUp()
         if not restic.PROGRAM or not shutil.which("qemu-system-x86_64"):
-            self.skipTest("nothing was tested: restic or QEMU is not installed")
+            self.skipTest("restic or QEMU is not installed")
         self.restic = restic.Restic(self.folder)
         self.target = self.folder / "target"
         self.target.mkdir()

@@ -65,7 +65,7 @@ class Change(Case):
         self.assertEqual((code, answer["error"]["code"]), (6, "already_exists"))
         self.assertEqual(answer["error"]["hint"], "`vm set web9 --tenant acme --memory 96M` changes it to match")
 
-    @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "nothing was tested: QEMU is not installed")
+    @unittest.skipIf(shutil.which("qemu-system-x86_64") is None, "QEMU is not installed")
     def test_a_guest_has_another_address_and_kernel_with_its_next_start(self):
         guests.make()
         self.nodes = self.cluster(1, "--backend", "qemu")

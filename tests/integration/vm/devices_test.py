@@ -17,7 +17,7 @@ SMALL = ("--memory", "32M", "--stop-timeout", "1")
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Devices(Case):

@@ -22,7 +22,7 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZG
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
     guests.make()
 
 

@@ -18,7 +18,7 @@ SMALL = ("--image", "records", "--memory", "32M", "--vcpus", "1")
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Full(Case):

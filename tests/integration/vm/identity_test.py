@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Copies of one memory are machines of their own before their programs go on. The default guest with its agent, on a
-node with a network of its own; what takes systemd and sshd is in cloud_init.py.
+node with a network of its own; what takes systemd and sshd is in cloud_init_test.py.
 """
 import pathlib
 import subprocess

@@ -66,7 +66,7 @@ class Answerer(socketserver.StreamRequestHandler):
 
 
 @unittest.skipUnless(
-    shutil.which("qemu-system-x86_64"), "nothing was tested: qemu-system-x86_64 is not installed"
+    shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed"
 )
 class Outages(Case):
     def setUp(self):

@@ -16,7 +16,7 @@ BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Plugs(Case):

@@ -23,7 +23,7 @@ MORE = 10  # records that a guest has to write before the next fault
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Outage(Case):

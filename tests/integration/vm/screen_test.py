@@ -39,7 +39,7 @@ CORNER = """
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 def painted(png):

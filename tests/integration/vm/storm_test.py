@@ -30,7 +30,7 @@ LEASE_SECONDS = 8  # a dead node's VMs may run elsewhere after this: 6 s, a marg
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
 
 
 class Storm(Case):

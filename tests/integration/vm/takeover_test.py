@@ -2,7 +2,6 @@
 """A node is updated from the first release: its running guest goes on, and the guest's disk, which
 lay in the VM's own folder, becomes one that no longer goes with it.
 """
-import os
 import pathlib
 import shutil
 import sys
@@ -12,19 +11,15 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
 from harness import BIN, Case, Cluster, eventually, main  # noqa: E402
+from released import RELEASED, needs_release  # noqa: E402
 
-RELEASED = os.environ.get("BLIXARD_RELEASED") or str(
-    ROOT.parent / "shared" / "compat" / "blixard-d13cc1e"
-)
 BOOT_SECONDS = 180
 
 
 @unittest.skipUnless(
-    shutil.which("qemu-system-x86_64"), "nothing was tested: qemu-system-x86_64 is not installed"
+    shutil.which("qemu-system-x86_64"), "qemu-system-x86_64 is not installed"
 )
-@unittest.skipUnless(
-    os.access(RELEASED, os.X_OK), f"nothing was tested: the released program is not at {RELEASED}"
-)
+@needs_release
 class Takeover(Case):
     def runs(self, cluster):
         words = ("wait", "vm", "db", "--timeout", str(BOOT_SECONDS))

@@ -25,7 +25,7 @@ SLOTS = (MIB, MIB + MIB // 2)
 def setUpModule():
     for tool in ("qemu-system-x86_64", "swtpm", "as", "objcopy"):
         if not shutil.which(tool):
-            raise unittest.SkipTest(f"there is no {tool}: nothing was tested")
+            raise unittest.SkipTest(f"there is no {tool}")
 
 
 class Guests(Case):

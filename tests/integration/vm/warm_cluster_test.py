@@ -16,7 +16,7 @@ RAM, DEVICES = 0, 1  # the files of a memory
 
 def setUpModule():
     if shutil.which("qemu-system-x86_64") is None:
-        raise unittest.SkipTest("nothing was tested: qemu-system-x86_64 is not installed")
+        raise unittest.SkipTest("qemu-system-x86_64 is not installed")
     Templates.boots = guests.with_agent()
 
 

@@ -6,8 +6,8 @@
 
 #include <random>
 
-#include "tests/unit/sanitized.hpp"
 #include "tests/unit/state/helpers.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::state {
 namespace {
@@ -168,8 +168,8 @@ std::vector<follower> all_kinds(const std::vector<std::uint64_t>& gave_up) {
 TEST(ranking, says_what_a_full_scan_says_after_any_changes) {
   const std::vector<std::uint64_t> gave_up{2, 5, 9};
   for (const std::size_t nodes : {3, 40, 1500}) {
-    if (is_sanitized && nodes > 100) break;
-    for (std::uint64_t seed = 0; seed < (nodes < 100 && !is_sanitized ? 20U : 2U); ++seed) {
+    if (is_quick_tier() && nodes > 100) break;
+    for (std::uint64_t seed = 0; seed < (nodes < 100 && !is_quick_tier() ? 20U : 2U); ++seed) {
       fleet_of fleet(nodes, seed);
       auto all = all_kinds(gave_up);
       int asked = 0;

@@ -8,8 +8,8 @@
 #include <cerrno>
 #include <functional>
 
-#include "tests/unit/sanitized.hpp"
 #include "tests/unit/storage/support.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::storage::test {
 namespace {
@@ -322,7 +322,7 @@ class random_lives {
 };
 
 TEST(crash, random_lives_keep_what_was_synced) {
-  for (std::uint64_t seed = 1; seed <= (is_sanitized ? 100 : 1000); ++seed) {
+  for (std::uint64_t seed = 1; seed <= (is_quick_tier() ? 100 : 1000); ++seed) {
     const auto wrong = random_lives{seed}.run(12);
     ASSERT_EQ(wrong, "") << "seed " << seed;
   }

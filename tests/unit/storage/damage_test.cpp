@@ -8,13 +8,13 @@
 
 #include "messages/limits.hpp"
 #include "runtime/storage/meta.hpp"
-#include "tests/unit/sanitized.hpp"
 #include "tests/unit/storage/support.hpp"
+#include "tests/unit/tier.hpp"
 
 namespace blixard::storage::test {
 namespace {
 
-constexpr std::uint64_t stride = is_sanitized ? 101 : 1;  // of the exhaustive loops
+const std::uint64_t stride = is_quick_tier() ? 101 : 1;  // of the exhaustive loops
 
 /// Three segments with 260 entries in about 80 KiB, term and vote, all durable.
 class damage : public testing::Test {

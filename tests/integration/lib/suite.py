@@ -1,0 +1,123 @@
+"""Runs the cases of one integration test: tiers, the one retry, and the report for scripts/test.
+
+    TEST_TIER=quick   leaves out the cases that are marked `@full`; scripts/test sets it unless it is given --full
+    TEST_SEED=N       the seed of everything random; without it, one is drawn and printed
+
+A case that fails runs once more, with the same seed, only if it ran into a timeout and its `may_retry` is true.
+harness.Case sets that when no node has crashed. After any other failure nothing in the file is retried.
+"""
+import os
+import pathlib
+import random
+import subprocess
+import sys
+import time
+import unittest
+from xml.etree import ElementTree
+
+SEED = int(os.environ.get("TEST_SEED") or random.SystemRandom().randrange(1, 1 << 31))
+IS_QUICK = os.environ.get("TEST_TIER") == "quick"
+
+
+class Timeout(AssertionError):
+    """Something did not happen in time."""
+
+
+def full(case_or_class):
+    """Marks a case, or a class of cases, that only `scripts/test --full` runs."""
+    case_or_class.is_full = True
+    return case_or_class
+
+
+class Loader(unittest.TestLoader):
+    def getTestCaseNames(self, cases):
+        names = super().getTestCaseNames(cases)
+        if not IS_QUICK:
+            return names
+        return [name for name in names if not any(hasattr(x, "is_full") for x in (cases, getattr(cases, name)))]
+
+
+def name_of(case):
+    """CLASS.CASE, or what unittest calls a setUpClass or setUpModule."""
+    return getattr(case, "test_case", case).id().replace("__main__.", "")
+
+
+class Result(unittest.TextTestResult):
+    def __init__(self, *args, **more):
+        super().__init__(*args, **more)
+        self.seconds = {}
+        self.timeouts = []  # (case, message)
+
+    def startTest(self, case):
+        self.seconds[name_of(case)] = time.monotonic()
+        super().startTest(case)
+
+    def stopTest(self, case):
+        super().stopTest(case)
+        self.seconds[name_of(case)] = time.monotonic() - self.seconds[name_of(case)]
+
+    def note(self, case, error):
+        if error and issubclass(error[0], (Timeout, subprocess.TimeoutExpired)):
+            self.timeouts.append((case, str(error[1]).partition("\n")[0][:200]))
+
+    def addFailure(self, case, error):
+        self.note(case, error)
+        super().addFailure(case, error)
+
+    def addError(self, case, error):
+        self.note(case, error)
+        super().addError(case, error)
+
+    def addSubTest(self, case, part, error):
+        self.note(case, error)
+        super().addSubTest(case, part, error)
+
+    def to_retry(self):
+        """The cases by name, each with its timeout's message; none if anything else went wrong."""
+        bad = len(self.failures) + len(self.errors) + len(self.unexpectedSuccesses)
+        if bad != len(self.timeouts) or not all(getattr(case, "may_retry", False) for case, _ in self.timeouts):
+            return {}
+        return {name_of(case): message for case, message in self.timeouts}
+
+
+def write_report(path, result, retried):
+    """Writes JUnit XML, as GoogleTest does."""
+    root = ElementTree.Element("testsuite")
+    cases = {}
+
+    def element(name):
+        if name not in cases:
+            cases[name] = ElementTree.SubElement(root, "testcase", name=name, time=f"{result.seconds.get(name, 0):.3f}")
+        return cases[name]
+
+    for name in result.seconds:
+        element(name)
+    for case, reason in result.skipped:
+        ElementTree.SubElement(element(name_of(case)), "skipped", message=reason)
+    for name, message in retried.items():
+        ElementTree.SubElement(element(name), "retried", message=message)
+    pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
+    ElementTree.ElementTree(root).write(path, encoding="utf-8")
+
+
+def passes_again(name):
+    """Runs a case in a new process, since its module may have been set up for good. A skip does not pass."""
+    print(f"{name} timed out: it runs once more, with seed {SEED}", file=sys.stderr, flush=True)
+    again = subprocess.run([sys.executable, sys.argv[0], name], check=False,
+                           env={**os.environ, "TEST_SEED": str(SEED), "TEST_IS_RETRY": "1"})
+    return again.returncode == 0
+
+
+def main():
+    report = os.environ.pop("GTEST_OUTPUT", "").removeprefix("xml:")
+    is_retry = os.environ.pop("TEST_IS_RETRY", None)
+    print(f"seed {SEED}", file=sys.stderr)
+    runner = unittest.TextTestRunner(verbosity=2, resultclass=Result, warnings="default")
+    result = unittest.main(testRunner=runner, testLoader=Loader(), exit=False).result
+    if is_retry:
+        sys.exit(0 if result.wasSuccessful() and not result.skipped else 1)
+    retried = result.to_retry()
+    passed = all([passes_again(name) for name in retried]) if retried else result.wasSuccessful()
+    if report:
+        write_report(report, result, retried)
+    sys.exit(0 if passed else 1)

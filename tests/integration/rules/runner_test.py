@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""scripts/test cannot pass over a failure. Each case gives it a small project in which something is wrong."""
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from suite import main  # noqa: E402
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+PROJECT = """cmake_minimum_required(VERSION 3.25)
+project(small NONE)
+list(PREPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/scripts/cmake)
+enable_testing()
+include(Targets)
+add_subdirectory(tests)
+"""
+INTEGRATION = """blixard_claim(file *.py)
+blixard_add_test(one COMMAND ${Python3_EXECUTABLE} ${file} CASES ENVIRONMENT BLIXARD_BIN=${CMAKE_SOURCE_DIR}/node)
+"""
+CASES = '''import pathlib, sys
+sys.path.insert(0, str(pathlib.Path(__file__).parent / "lib"))
+from harness import SEED, Case, Exited, Node, eventually, full, main
+
+def is_first_try():
+    with open(pathlib.Path(__file__).with_name("tries"), "a") as tries:
+        is_first = tries.tell() == 0
+        print(SEED, file=tries)
+    return is_first
+
+class One(Case):
+{}
+
+main()
+'''
+PASSES = "def test_passes(self): pass\n"
+SKIPS = "def test_skips(self): self.skipTest('there is no widget')\n"
+IS_SLOW_ONCE = "def test_slow(self): eventually('a leader', lambda ok=not is_first_try(): ok, 0)\n"
+
+
+class Runner(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(tempfile.mkdtemp(prefix="blixard-runner."))
+        self.addCleanup(shutil.rmtree, self.root)
+        for folder in ("scripts", "tests/integration/lib"):
+            shutil.copytree(ROOT / folder, self.root / folder, ignore=shutil.ignore_patterns("*_test.py"))
+        for script, line in (("scripts/deps", "true"), ("scripts/guest", "echo /none"), ("node", "kill -SEGV $$")):
+            self.write(script, f"#!/bin/sh\n{line}\n").chmod(0o755)
+        self.write("CMakeLists.txt", PROJECT)
+        self.write("tests/CMakeLists.txt", "include(Tests)\nblixard_subdirectories()\nblixard_check_test_files()\n")
+        self.write("tests/allowed-skips.txt", "# None.\n")
+        self.write("tests/integration/CMakeLists.txt", INTEGRATION)
+        for folder in ("unit", "actors", "scenarios", "sim"):
+            self.write(f"tests/{folder}/CMakeLists.txt", f"blixard_add_test({folder} COMMAND true)\n")
+
+    def write(self, name, text):
+        file = self.root / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+        return file
+
+    def check(self, cases, code, *expected, flags=(), **variables):
+        """Runs scripts/test with these cases. It must exit with `code` and print each of `expected`."""
+        self.write("tests/integration/one_test.py", CASES.format(textwrap.indent(cases, "    ")))
+        clean = {name: value for name, value in os.environ.items() if name != "CI" and not name.startswith("TEST_")}
+        done = subprocess.run([self.root / "scripts/test", *flags], env={**clean, **variables}, text=True, check=False,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.assertEqual(done.returncode, code, done.stdout)
+        for text in expected:
+            self.assertIn(text, done.stdout)
+
+    def tries(self):
+        return (self.root / "tests/integration/tries").read_text().split()
+
+    def test_a_sound_project_passes(self):
+        self.check(PASSES, 0, "5 passed, 0 failed, 0 skipped", CI="true")
+
+    def test_a_skip_does_not_hide_a_failure(self):
+        self.check(SKIPS + "def test_fails(self): self.fail()\n", 1, "Failed:\n  one (dev)")
+
+    def test_a_skip_is_listed_and_fails_ci_unless_it_is_allowed(self):
+        self.check(SKIPS, 0, "one (dev): there is no widget\n      One.test_skips")
+        self.check(SKIPS, 1, "does not list this skip: there is no widget", CI="true")
+        self.write("tests/allowed-skips.txt", "one *: there is no w*\n")
+        self.check(SKIPS, 0, "1 skipped", CI="true")
+        self.write("tests/sim/CMakeLists.txt", 'blixard_add_test(sim COMMAND sh -c "echo no etcd && exit 77")\n')
+        self.check(PASSES, 1, "sim (dev): tests/allowed-skips.txt does not list this skip: no etcd", CI="true")
+
+    def test_a_timeout_is_retried_once_with_the_same_seed(self):
+        self.check(IS_SLOW_ONCE, 0, "Retried after a timeout:\n  one (dev) One.test_slow: not within 0 s: a leader")
+        first, second = self.tries()
+        self.assertEqual(first, second)
+
+    def test_a_second_timeout_fails(self):
+        self.check("def test_slow(self): is_first_try(); eventually('a leader', lambda: False, 0)\n", 1)
+        self.assertEqual(len(self.tries()), 2)
+
+    def test_a_wrong_result_is_not_retried(self):
+        self.check("def test_wrong(self): self.assertFalse(is_first_try())\n", 1)
+        self.assertEqual(len(self.tries()), 1)
+
+    def test_a_timeout_beside_a_wrong_result_is_not_retried(self):
+        self.check(IS_SLOW_ONCE + "def test_wrong(self): self.fail()\n", 1)
+        self.assertEqual(len(self.tries()), 1)
+
+    def test_a_timeout_after_a_crash_or_a_sanitizer_report_is_not_retried(self):
+        starts = ("def setUp(self):\n  super().setUp()\n"
+                  "  with self.assertRaises(Exited): Node(self.folder, 1, []).start()\n")
+        for ending in ("kill -SEGV $$", "echo 'ERROR: AddressSanitizer: heap-use-after-free' >&2"):
+            with self.subTest(ending):
+                self.write("node", f"#!/bin/sh\n{ending}\n")
+                self.write("tests/integration/tries", "")
+                self.check(starts + IS_SLOW_ONCE, 1, "not within 0 s")
+                self.assertEqual(len(self.tries()), 1)
+
+    def test_a_unit_test_is_not_retried(self):
+        self.write("tests/unit/CMakeLists.txt", 'blixard_add_test(unit COMMAND sh -c "! mkdir tried")\n')
+        self.check(PASSES, 1, "Failed:\n  unit (dev)")
+
+    def test_a_missing_program_is_no_skip(self):
+        self.write("tests/unit/CMakeLists.txt", "blixard_add_test(unit COMMAND ${CMAKE_SOURCE_DIR}/gone)\n")
+        self.check(PASSES, 1, "Failed:\n  unit (dev)")
+
+    def test_a_renamed_folder_fails(self):
+        (self.root / "tests/actors").rename(self.root / "tests/agents")
+        self.check(PASSES, 1, "tests/actors/all", "Failed:\n  the dev build")
+
+    def test_a_test_file_that_nothing_declares_fails(self):
+        self.write("tests/unit/moved/log_test.cpp", "")
+        self.check(PASSES, 1, "No CMakeLists.txt declares these tests", "log_test.cpp")
+
+    def test_a_test_or_a_selection_that_runs_nothing_fails(self):
+        self.check("pass\n", 1, "one (dev): it ran no case")
+        self.check(PASSES, 1, "no test was selected", flags=("-R", "nothing"))
+
+    def test_only_the_full_tier_runs_what_is_marked_for_it(self):
+        cases = PASSES + "@full\ndef test_long(self): self.fail()\n"
+        self.write("tests/bench/CMakeLists.txt", "blixard_add_test(bench COMMAND true FULL)\n")
+        self.write("tests/sim/CMakeLists.txt",
+                   "blixard_add_test(sim COMMAND true)\nblixard_add_test(long COMMAND false FULL)")
+        self.check(cases, 0, "5 passed")
+        self.check(cases, 1, "  long (release)", "  one (release)", "2 failed",
+                   flags=("--full", "--profile", "release"))
+
+
+if __name__ == "__main__":
+    main()
