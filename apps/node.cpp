@@ -322,6 +322,8 @@ start_result<void> node::start_vms() {
   facts_.recorder = options.recorder = &recorder_;
   recorder_.start();
   options.link_mtu = network_.link_mtu;
+  options.has_ipv6 = network_.has_ipv6;
+  options.has_nat = network_.has_nat;
   options.devices = config_.devices;
   options.network_space = network_.space;
   resting_ = std::make_unique<disks::resting_copies>(disks::resting_copies::settings{

@@ -164,7 +164,8 @@ bool offers_qemu(const node_config& config) { return offers(config, "qemu"); }
 
 /// Whether the node needs no namespace of its own, whatever it had in a former life.
 bool has_no_space(const node_config& config) {
-  return config.witness || config.network == "off" || ::geteuid() == 0 || may_manage_network();
+  return config.witness || config.network == "off" || config.network == "nat" || ::geteuid() == 0 ||
+         may_manage_network();
 }
 
 /// Takes the network, and finds out what can be had there.
@@ -204,13 +205,18 @@ node_network open_network(const node_config& config, const std::string& advertis
   if (space && !*space && has_no_space(config)) network::own_space::clear_away(config.data_dir);
   if (config.witness) return none_any_more(config.id, "a witness runs no VMs");
   if (config.network == "off") return none_any_more(config.id, "--network off");
+  if (config.network == "nat") {
+    auto out = none_any_more(config.id, "VMs reach the outside and this host, but not each other");
+    out.has_nat = true;
+    return out;
+  }
   if (!offers_qemu(config) || vm::detect_qemu().binary.empty())
     return none("this node does not offer QEMU");
   const auto where = parse_endpoint(advertise);
   const bool alone = !where || is_loopback(*where);
   if (alone && config.network != "routed")
     return none("no other host can reach " + advertise +
-                "; use --network routed to give VMs a network anyway");
+                "; use --network routed or nat to give VMs a network anyway");
   if (!space) return none("the node is not root, and " + space.error().message);
   network::host here{
       .self = config.id, .address = {}, .is_own_space = *space != nullptr, .own_ports = ports};
@@ -252,6 +258,7 @@ void node_network::describe(pb::Node& self) const {
   else
     state::set_reach(
         self, {.who = is_alone ? pb::Node::REACH_HERE : pb::Node::REACH_ALL, .has_ipv6 = has_ipv6});
+  if (has_nat) self.set_network("nat");
   self.set_relayed(is_relayed);
   self.set_network_reason(reason);
   self.set_tunnel_key(tunnel_key);

@@ -16,9 +16,10 @@
 namespace blixard::apps {
 
 struct node_network {
-  std::unique_ptr<network::host_network> host;  // null: VMs have QEMU's restricted network
+  std::unique_ptr<network::host_network> host;  // null: VMs have QEMU's user-mode network at most
   std::uint32_t link_mtu = 0;
   bool has_ipv6 = false;
+  bool has_nat = false;     // --network nat
   std::string space;        // where it is (vm::launch_plan); empty: on the host
   std::string reason;       // for a person
   std::string tunnel_key;   // others encrypt for it; empty: nothing is

@@ -79,8 +79,8 @@ inline constexpr std::size_t kept_files_max = 100;   // listed per node
 inline constexpr std::size_t removals_max = 10'000;  // that a node which is away is to carry out
 
 /// Which rules this program can apply (runtime/state/README.md, "Versions side by side"). Of the
-/// releases d13cc1e has 0, f3ebe34 has 1.
-inline constexpr std::uint32_t level = 2;
+/// releases d13cc1e has 0, f3ebe34 has 1, 343664e has 2.
+inline constexpr std::uint32_t level = 3;
 
 /// Members that vote, whatever their number: each write waits for a majority of them.
 inline constexpr std::uint32_t voters_usual = 5;

@@ -231,10 +231,10 @@ constexpr std::array settings{
             [](cfg& c, str v) { return store_text(c.guest_kernel, v); }},
     setting{"guest-initrd", "FILE", single, "initrd for VMs that name none [that of blixard guest]",
             [](cfg& c, str v) { return store_text(c.guest_initrd, v); }},
-    setting{"network", "auto|routed|off", single,
+    setting{"network", "auto|routed|nat|off", single,
             "whether VMs get addresses [auto: if other hosts reach this one]",
             [](cfg& c, str v) {
-              return store_choice(c.network, v, {"auto", "routed", "off"});
+              return store_choice(c.network, v, {"auto", "routed", "nat", "off"});
             }},
     setting{"repl", "", toggle, "open a shell on this terminal",
             [](cfg& c, str v) { return store_bool(c.repl, v); }},

@@ -39,6 +39,7 @@
 #include "runtime/guard/guard_impl.hpp"
 #include "runtime/guard/lease_watch.hpp"
 #include "runtime/guard/monitor.hpp"
+#include "runtime/guard/qemu_names.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/guard/tap.hpp"
 
@@ -360,7 +361,14 @@ void guard::halt() {
   if (std::exchange(state_.frozen, true)) return;
   state_.halted = true;
   publish(false);
-  if (monitor_) monitor_->hold(guard_monitor::cause::lease);
+  if (!monitor_) return;
+  // A frozen QEMU would keep its ports from the node on this host that takes the VM over. The
+  // daemon changes the list while the VM runs, and opens the ports again after a thaw.
+  if (plan_.has_user_links)
+    if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
+      for (const auto& forward : plan->nat_ports)
+        monitor_->ask(human_command, to_close_forward(forward), -1, [](const auto&) {});
+  monitor_->hold(guard_monitor::cause::lease);
 }
 
 /// Others may run the VM by now. It is not lost with that: they may have had no use for it.

@@ -1,5 +1,6 @@
 #include "runtime/guard/qemu_names.hpp"
 
+#include <nlohmann/json.hpp>
 namespace blixard::vm {
 
 std::string node_of_disk(std::string_view id) {
@@ -14,6 +15,15 @@ std::string name_of_port(std::size_t port) { return "port" + std::to_string(port
 std::string serial_of_disk(const std::string& name) {
   constexpr std::size_t serial_max = 20;
   return name.substr(0, serial_max);
+}
+
+std::string to_open_forward(const std::string& forward) {
+  return nlohmann::json{{"command-line", "hostfwd_add net0 " + forward}}.dump();
+}
+
+std::string to_close_forward(const std::string& forward) {
+  const auto host_side = forward.substr(0, forward.find('-'));
+  return nlohmann::json{{"command-line", "hostfwd_remove net0 " + host_side}}.dump();
 }
 
 }  // namespace blixard::vm

@@ -159,6 +159,8 @@ std::string encode(const launch_plan& p) {
                    {"resumes", p.resumes},
                    {"suspends_with_host", p.suspends_with_host},
                    {"taps", p.taps},
+                   {"has_user_links", p.has_user_links},
+                   {"nat_ports", p.nat_ports},
                    {"tpm", json_of(p.tpm)},
                    {"warm", json_of(p.warm)},
                    {"presses_keys", p.presses_keys},
@@ -258,6 +260,8 @@ tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
   p.resumes = j.value("resumes", false);
   p.suspends_with_host = j.value("suspends_with_host", false);
   p.taps = j.value("taps", std::vector<std::string>{});
+  p.has_user_links = j.value("has_user_links", false);
+  p.nat_ports = j.value("nat_ports", std::vector<std::string>{});
   if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
   if (const auto warm = j.find("warm"); warm != j.end()) p.warm = warm_in(*warm);
   p.presses_keys = j.value("presses_keys", false);

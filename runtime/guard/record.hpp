@@ -112,6 +112,9 @@ struct launch_plan {
   std::vector<std::string>
       taps;                   // names of its links (tap.hpp); QEMU finds them from first_tap_fd on
   std::string network_space;  // where these are; empty: on the host
+  /// qemu: its links are on QEMU's user-mode network instead (runtime/vm/user_network.hpp).
+  bool has_user_links = false;
+  std::vector<std::string> nat_ports;  // the ports that are open there, written like `forwards`
   /// qemu: what it was started as (machine_shape.hpp), in text; empty: not known.
   std::string shape;
   /// qemu: its guest does not boot, but goes on from a memory that the guard is given.

@@ -130,6 +130,10 @@ checked build::fill_reach(const invocation& i, pb::VmReach& query) {
   return {};
 }
 
+bool has_links(const pb::Vm& vm) {
+  return !vm.nics().empty() && vm.missing_addresses() != pb::MISSING_ALL;
+}
+
 std::string addresses_text(const pb::Vm& vm) {
   std::string out;
   for (const auto& nic : vm.nics()) {
@@ -141,6 +145,7 @@ std::string addresses_text(const pb::Vm& vm) {
 
 std::string addresses6_text(const pb::Vm& vm) {
   std::string out;
+  if (vm.missing_addresses() != pb::MISSING_NONE) return out;
   for (const auto& nic : vm.nics())
     if (!nic.address6().empty()) out += (out.empty() ? "" : ", ") + nic.address6();
   return out;
@@ -167,10 +172,13 @@ std::string published_text(const pb::VmSpec& spec) {
 json nics_json(const pb::Vm& vm) {
   json out = json::array();
   for (const auto& nic : vm.nics())
-    out.push_back({{"network", nic.network()},
-                   {"address", nic.address()},
-                   {"address6", nic.address6()},
-                   {"mac", hex_of(nic.mac(), ":")}});
+    out.push_back(
+        {{"network", nic.network()},
+         {"address", nic.address()},
+         {"address6", nic.address6()},
+         {"mac", hex_of(nic.mac(), ":")},
+         {"has_address", has_links(vm) && !nic.address().empty()},
+         {"has_address6", vm.missing_addresses() == pb::MISSING_NONE && !nic.address6().empty()}});
   return out;
 }
 

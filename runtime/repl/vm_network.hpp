@@ -50,6 +50,8 @@ namespace build {
 
 /// "10.77.0.5", or "10.77.0.5, 10.88.0.5 (shop)".
 [[nodiscard]] std::string addresses_text(const pb::Vm& vm);
+/// Whether the guest has the network cards that these addresses belong to.
+[[nodiscard]] bool has_links(const pb::Vm& vm);
 [[nodiscard]] std::string addresses6_text(const pb::Vm& vm);
 /// Of all its cards, where one was given; else empty.
 [[nodiscard]] std::string given_macs_text(const pb::Vm& vm);

@@ -64,12 +64,12 @@ class vm_rows {
           {shown_name(vm->spec()), shown_phase(*vm),
            dash_if(vm->health() == pb::HEALTH_UNKNOWN, std::string{health_name(vm->health())}),
            dash_if(vm->node() == 0, names.of(vm->node())),
-           dash_if(vm->nics().empty(), addresses_text(*vm)), backend_text(*vm),
+           dash_if(!has_links(*vm), addresses_text(*vm)), backend_text(*vm),
            std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
            std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
            printable(reason_in_a_list(*vm))});
       some_restarted_ = some_restarted_ || failures != 0;
-      some_address_ = some_address_ || !vm->nics().empty();
+      some_address_ = some_address_ || has_links(*vm);
       some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
       some_check_ = some_check_ || has_health_check(vm->spec());
       some_job_ = some_job_ || vm->has_lifetime();
@@ -397,7 +397,9 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("first boot", first_boot_text(spec));
   if (has_screen(spec))
     f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
-  f.add("address", addresses_text(vm));
+  f.add("address", vm.nics().empty() || has_links(vm)
+                       ? addresses_text(vm)
+                       : "none: it gets its network cards when it boots on a node with a network");
   f.add("ipv6", addresses6_text(vm));
   f.add("mac", given_macs_text(vm));
   f.add("ports", ports_text(spec.ports()));

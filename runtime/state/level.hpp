@@ -59,6 +59,9 @@ inline constexpr std::uint32_t named_with_vm_level = 2;
 /// From there on a node says whether its data directory is full, or cannot be written.
 inline constexpr std::uint32_t read_only_level = 2;
 
+/// From this level on, a VM records which of its addresses the guest does not have.
+inline constexpr std::uint32_t missing_addresses_level = 3;
+
 /// From there on copies of a VM's disk that were all put back from backups show which is the
 /// newest.
 inline constexpr std::uint32_t doubt_level = 2;

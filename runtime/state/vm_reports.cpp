@@ -88,8 +88,8 @@ bool same_observation(const pb::Vm& a, const pb::Vm& b) {
          a.live() == b.live() && is_same(a.not_live(), b.not_live()) &&
          a.has_next() == b.has_next() && same_tpm_and_windows(a, b) &&
          a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
-         a.booted() == b.booted() && a.disks_reason() == b.disks_reason() &&
-         a.disks_size() == b.disks_size();
+         a.missing_addresses() == b.missing_addresses() && a.booted() == b.booted() &&
+         a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
 }
 
 /// Its guest writes to all of them: one may have come to the VM, and not yet to the guest.
@@ -195,6 +195,8 @@ pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) co
   // Its saved memory goes on with the machine and the disks that it had.
   const bool is_saved = vm.has_suspension();
   if (!is_saved) note_runs_as(out, one, is_down);
+  if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
+    out.set_missing_addresses(one.missing_addresses());
   if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
     out.set_booted(true);
   if (level() >= live_moves_level) {

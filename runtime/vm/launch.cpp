@@ -26,6 +26,7 @@
 #include "runtime/vm/resize.hpp"
 #include "runtime/vm/seed.hpp"
 #include "runtime/vm/tpm.hpp"
+#include "runtime/vm/user_network.hpp"
 #include "runtime/vm/windows.hpp"
 
 namespace blixard::vm {
@@ -202,12 +203,20 @@ tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& s
   return true;
 }
 
+/// Whether the guest has its network cards on QEMU's user-mode network. A guest that goes on from
+/// saved memory keeps the cards that it has, or has none, whatever this node gives to others.
+bool has_user_links(const launch_context& context) {
+  if (context.link_mtu != 0) return false;
+  return context.incoming == nullptr ? context.has_nat : !context.incoming->links.empty();
+}
+
 /// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
 tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
                                     const launch_context& context) {
   if (!vm.spec().has_first_boot()) return {};
   r.seed = absolute(context.directory + "/" + seed_name);
-  return write_file(r.seed, make_seed(vm, context.uuid, context.link_mtu != 0), false);
+  const bool has_links = context.link_mtu != 0 || has_user_links(context);
+  return write_file(r.seed, make_seed(vm, context.uuid, has_links), false);
 }
 
 tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec) {
@@ -228,6 +237,17 @@ void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32
     r.links.push_back({hex_of(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
   }
   if (!r.links.empty()) r.ports.clear();  // the node forwards them
+}
+
+void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool has_nat) {
+  const auto& given = vm.spec().first_boot().hostname();
+  const auto& hostname = given.empty() ? vm.spec().name() : given;
+  for (const auto& nic : vm.nics()) {
+    r.links.push_back({hex_of(nic.mac(), ":"), 0});
+    r.user_links.push_back(user_network_options(nic.address(), hostname, has_nat));
+  }
+  plan.has_user_links = !r.links.empty();
+  if (plan.has_user_links) r.ports.clear();  // part_nat_ports.hpp opens them
 }
 
 /// What its guard and the next supervisor have to know of the machine.
@@ -358,6 +378,7 @@ tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
   if (!is_microvm(r)) r.free_ports = free_ports;
   leave_room(r, choose_machine(vm, host.offer, r));
   if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
+  if (has_user_links(context)) plan_user_links(plan, r, vm, context.has_nat);
   if (vm.has_test()) look_like_original(r, vm);
   plan.network_space = context.network_space;
   plan.node = context.copied.node;

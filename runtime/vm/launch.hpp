@@ -43,6 +43,7 @@ struct launch_context {
   const machine_shape* incoming = nullptr;
   std::string data_dir = {};                                    // where images are
   const std::map<std::string, std::string>* devices = nullptr;  // of this host; null: none
+  bool has_nat = false;  // without a network of the node's, guests get QEMU's (user_network.hpp)
   /// With `incoming`: that is a snapshot's, and this is a new run. Makes the two fit each other,
   /// once the request is whole.
   std::function<tl::expected<void, error>(qemu_request&)> fit = {};

@@ -64,7 +64,15 @@ launch_context vm_common::context() const {
           o.network_space,
           nullptr,
           o.data_dir,
-          &o.devices};
+          &o.devices,
+          o.has_nat};
+}
+
+guest_identity vm_common::identity() const {
+  auto out = identity_of(*wanted, plan.uuid, has_links());
+  if (plan.has_user_links)
+    for (auto& link : out.links) link.address6.clear();
+  return out;
 }
 
 void vm_common::keep_plan() const {

@@ -18,6 +18,7 @@
 #include "runtime/copies/entries.hpp"
 #include "runtime/guard/record.hpp"
 #include "runtime/vm/disks.hpp"
+#include "runtime/vm/guest_identity.hpp"
 #include "runtime/vm/launch.hpp"
 #include "runtime/vm/lifecycle.hpp"
 #include "runtime/vm/vm_environment.hpp"
@@ -38,6 +39,8 @@ struct vm_common {
     return environment.options().data_dir + "/disks/" + disk;
   }
   [[nodiscard]] bool is_qemu() const { return plan.backend == backend_kind::qemu; }
+  /// Its guest has the network cards of pb::Vm.nics.
+  [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_links; }
   /// Writes to its disks go to other nodes, too; then its guard may let the guest stand still.
   [[nodiscard]] bool is_copying() const { return !plan.copied.folders.empty(); }
   [[nodiscard]] bool is_up() const {
@@ -49,6 +52,8 @@ struct vm_common {
   [[nodiscard]] std::string label() const;
   /// What this node adds to the VM's spec.
   [[nodiscard]] launch_context context() const;
+  /// The name and the addresses that its guest is to have.
+  [[nodiscard]] guest_identity identity() const;
   /// For who adopts this VM: what `plan` says now.
   void keep_plan() const;
   void log(const char* level, const std::string& text) const {

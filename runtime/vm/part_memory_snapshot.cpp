@@ -97,8 +97,7 @@ void memory_snapshot::save(const std::string& target, std::function<void(outcome
   (void)new_file(vm_.path(release_owed));
   has_rebooted_ = false;
   stage_ = stage::prepares;
-  step_ = identity_step::prepare(
-      asking(), identity_of(*vm_.wanted, vm_.plan.uuid, !vm_.plan.taps.empty()), vm_.now_ms);
+  step_ = identity_step::prepare(asking(), vm_.identity(), vm_.now_ms);
 }
 
 /// A guest that is not prepared can still go on from its memory as itself.

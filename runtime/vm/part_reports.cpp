@@ -36,6 +36,16 @@ pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   return pb::PHASE_FAILED;
 }
 
+/// Says what the guest lacks. Where there is none, it says what one would lack on this node.
+pb::MissingAddresses missing_addresses(const vm_common& vm, backend_kind backend) {
+  const auto& node = vm.environment.options();
+  const bool is_planned = vm.lives() && !vm.plan.argv.empty();
+  const bool is_routed = is_planned ? !vm.plan.taps.empty() : node.link_mtu != 0;
+  const bool has_links = is_planned ? vm.has_links() : is_routed || node.has_nat;
+  if (backend != backend_kind::qemu || !has_links) return pb::MISSING_ALL;
+  return is_routed && node.has_ipv6 ? pb::MISSING_NONE : pb::MISSING_IPV6;
+}
+
 /// Text of the VM, of QEMU, of paths: one wrong byte, and the cluster refuses the whole report.
 void clean(words::reason& why) {
   if (!why.said().empty()) why.set_said(clean_line(why.said()));
@@ -105,6 +115,7 @@ pb::VmReport_One vm_reports::all() const {
   r.set_backend(backend == backend_kind::qemu ? pb::BACKEND_QEMU : pb::BACKEND_PROCESS);
   if (backend == backend_kind::qemu) r.set_accelerator(vm_.plan.accelerator);
   r.set_watchdog_ms(vm_.watchdog_ms);
+  r.set_missing_addresses(missing_addresses(vm_, backend));
   suspension_.tell(r);
   job_.tell(r);
   if (!vm_.lives()) return r;

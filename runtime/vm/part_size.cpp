@@ -44,7 +44,7 @@ std::string use_rest(const std::string& list, const spare_kind& of) {
 machine_size live_size::wanted() const {
   const auto& spec = vm_.wanted->spec();
   machine_size out{.vcpus = spec.vcpus(), .memory_bytes = spec.memory_bytes(), .forwards = {}};
-  if (vm_.is_qemu() && vm_.plan.taps.empty())  // else the node forwards them
+  if (vm_.is_qemu() && !vm_.has_links())  // else the node forwards them
     for (const auto& p : spec.ports())
       out.forwards.push_back(text_of_forward(
           {static_cast<std::uint16_t>(p.host()), static_cast<std::uint16_t>(p.guest())}));

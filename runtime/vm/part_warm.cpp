@@ -186,7 +186,7 @@ void vm_warm::begin_step() {
   if (warm.itself()) {
     step_ = identity_step::release(ask, vm_.now_ms);
   } else if (std::exchange(is_untouched_, false)) {
-    const auto copy = identity_of(*vm_.wanted, vm_.plan.uuid, !vm_.plan.taps.empty());
+    const auto copy = vm_.identity();
     step_ = identity_step::renew(ask, copy, fresh_start::now(), vm_.now_ms);
   } else {
     boot_instead(cold_since("its node was restarted before the guest had its own identity"));

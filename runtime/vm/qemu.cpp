@@ -188,14 +188,16 @@ void add_network(arguments& argv, const qemu_request& r, bool microvm) {
                card_of(r, r.links.size() + r.loose_cards.size(), microvm) + ",netdev=net0"});
 }
 
-void add_taps(arguments& argv, const qemu_request& r, bool microvm) {
-  int tap = first_tap_fd;
-  for (const auto& link : r.links) {
-    const auto number = static_cast<std::size_t>(tap - first_tap_fd);
+void add_links(arguments& argv, const qemu_request& r, bool microvm) {
+  for (std::size_t number = 0; number < r.links.size(); ++number) {
+    const auto& link = r.links[number];
     const auto id = "net" + std::to_string(number);
     const auto card = card_of(r, number, microvm);
     const bool tells_mtu = link.mtu != 0 && !r.windows.e1000e;  // which hears it by DHCP
-    argv.insert(argv.end(), {"-netdev", "tap,id=" + id + ",fd=" + std::to_string(tap++), "-device",
+    const auto fd = first_tap_fd + static_cast<int>(number);
+    const auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
+                                              : "user,id=" + id + "," + r.user_links.at(number);
+    argv.insert(argv.end(), {"-netdev", backend, "-device",
                              card + ",netdev=" + id + ",mac=" + link.address +
                                  (tells_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
   }
@@ -359,7 +361,7 @@ tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
   add_disks(argv, r, microvm);
   add_uefi(argv, r);
   if (r.user_network || !r.ports.empty()) add_network(argv, r, microvm);
-  add_taps(argv, r, microvm);
+  add_links(argv, r, microvm);
   add_loose_cards(argv, r, microvm);
   add_agent(argv, microvm);
   add_balloon(argv, microvm);

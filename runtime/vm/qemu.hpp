@@ -67,6 +67,7 @@ struct qemu_request {
   std::vector<qemu_port> ports;
   bool screen = false;                   // a graphics card and a tablet; a microvm has none
   std::vector<qemu_link> links;          // on the descriptors of tap.hpp
+  std::vector<std::string> user_links;   // or else, for each link, options of `-netdev user`
   std::vector<std::string> loose_cards;  // hardware addresses, as text: they lead nowhere
   std::string machine;                   // the type of a q35, with its version; empty: the newest
   std::string cpu;  // the model, with its options; empty: all that the host has

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "messages/limits.hpp"
+#include "runtime/guard/qemu_names.hpp"
 
 namespace blixard::vm {
 namespace {
@@ -48,8 +49,8 @@ class resizing : public std::enable_shared_from_this<resizing> {
   }
 
   /// Its monitor for people says nothing where it has worked.
-  void tell(const std::string& line, const std::function<void(const std::string& said)>& then) {
-    ask("human-monitor-command", {{"command-line", line}}, [then](const qmp_client::answer& a) {
+  void tell(const std::string& command, const std::function<void(const std::string& said)>& then) {
+    ask(human_command, json::parse(command), [then](const qmp_client::answer& a) {
       const auto said = a ? json::parse(*a, nullptr, false) : json{};
       if (said.is_string()) then(said.get<std::string>());
     });
@@ -57,13 +58,13 @@ class resizing : public std::enable_shared_from_this<resizing> {
   void forward() {
     for (const auto& old : std::vector{has_.forwards})
       if (std::ranges::find(wanted_.forwards, old) == wanted_.forwards.end())
-        tell("hostfwd_remove net0 " + old.substr(0, old.find('-')),
+        tell(to_close_forward(old),
              [this, old](const std::string&) { std::erase(has_.forwards, old); });
     for (const auto& fresh : wanted_.forwards) {
       if (std::ranges::find(has_.forwards, fresh) != has_.forwards.end()) continue;
       // It may have it: from a supervisor that ended in between.
-      tell("hostfwd_remove net0 " + fresh.substr(0, fresh.find('-')), [](const std::string&) {});
-      tell("hostfwd_add net0 " + fresh, [this, fresh](const std::string& said) {
+      tell(to_close_forward(fresh), [](const std::string&) {});
+      tell(to_open_forward(fresh), [this, fresh](const std::string& said) {
         if (said.empty()) has_.forwards.push_back(fresh);
       });
     }

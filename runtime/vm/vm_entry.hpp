@@ -22,6 +22,7 @@
 #include "runtime/vm/part_guest.hpp"
 #include "runtime/vm/part_health.hpp"
 #include "runtime/vm/part_job.hpp"
+#include "runtime/vm/part_nat_ports.hpp"
 #include "runtime/vm/part_qemu.hpp"
 #include "runtime/vm/part_reports.hpp"
 #include "runtime/vm/part_screen.hpp"
@@ -128,6 +129,7 @@ class vm_entry {
   vm_start start_{vm_, guard_, snapshots_, suspension_, devices_, warm_};
   disk_changes disks_{vm_, guard_, qemu_, snapshots_};
   live_size size_{vm_, qemu_, agent_};
+  nat_ports nat_ports_{vm_, qemu_};
   vm_departure departure_{vm_, guard_, qemu_, [this] {
                             return snapshots_.is_under_way() || agent_.channel().holds_guest() ||
                                    disks_.is_under_way() || size_.is_under_way();

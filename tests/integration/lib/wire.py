@@ -9,7 +9,7 @@ HELLO, RAFT, COMMAND, PLANNED, QUERY, LOCAL, ANSWER, LEASE, LEASE_GRANT, ADMIN =
 CRITICAL, HIGH, NORMAL, LOW = range(4)
 CLIENT, PEER = 0, 1
 MAIN, BULK, DISK = range(3)
-LEVEL = 2  # limits::level: whoever knows only lower ones is no peer of a cluster that has it
+LEVEL = 3  # limits::level: whoever knows only lower ones is no peer of a cluster that has it
 MAX_FRAME = 8 << 20
 
 

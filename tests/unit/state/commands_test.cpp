@@ -20,8 +20,9 @@ using testing::code_of;
 using testing::fixture;
 using testing::random_log;
 
-/// The commands that came with the release of each level: d13cc1e, f3ebe34. 150 raises the level.
-const std::array<std::vector<int>, limits::level> released{
+/// The commands that came with the release of each level: d13cc1e, f3ebe34. All others came
+/// with level 2. 150 raises the level.
+const std::array<std::vector<int>, 2> released{
     {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
      {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
       161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};

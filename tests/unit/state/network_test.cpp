@@ -293,6 +293,17 @@ TEST_F(networks, no_rules_hold_on_a_bridge) {
   }
 }
 
+TEST_F(networks, a_vm_records_which_addresses_its_guest_lacks_once_all_members_can) {
+  create("web");
+  auto one = f.one_of("web", pb::PHASE_RUNNING);
+  f.report(1, one);
+  one.set_missing_addresses(pb::MISSING_ALL);
+  f.report(1, one);
+  const bool is_recorded = testing::tested_level() >= missing_addresses_level;
+  EXPECT_EQ(f.vm("web").missing_addresses(), is_recorded ? pb::MISSING_ALL : pb::MISSING_NONE);
+  EXPECT_EQ(address_of("web"), "10.77.0.2") << "it stays reserved";
+}
+
 TEST_F(networks, vms_of_the_first_release_get_an_address_when_they_start_again) {
   fixture old;
   auto n = fixture::node_of(1);

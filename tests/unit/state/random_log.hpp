@@ -301,6 +301,7 @@ class random_log {
       one.set_generation(vm->generation() - (below(8) == 0 ? 1 : 0));
       one.set_phase(static_cast<pb::Phase>(below(9)));
       one.set_pid(below(100));
+      one.set_missing_addresses(static_cast<pb::MissingAddresses>(one.pid() % 3));
       one.set_gave_up(below(10) == 0);
       one.set_gone(below(2) == 0);
       one.set_untouched(below(2) == 0);

@@ -84,8 +84,9 @@ function settings(vm) {
 
 function addresses(vm) {
   const rows = [
-    ...vm.nics.map(({ network, address, address6, mac }) =>
-      [`Network ${network}`, each([address, address6, mac].map(text => text && h('code', text)))]),
+    ...vm.nics.map(nic => [`Network ${nic.network}`, each(
+      [nic.has_address ? nic.address : '', nic.has_address6 ? nic.address6 : '', nic.mac]
+        .map(text => text && h('code', text)))]),
     ['Published', each(vm.publish.map(port => `${port.host}/${port.protocol} of every host → ${port.guest}`))],
     ['Forwarded', each(vm.ports.map(port => `${port.host} of its host → ${port.guest}`))],
   ];
