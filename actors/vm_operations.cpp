@@ -51,6 +51,8 @@ std::optional<vm_operation> vm_operations::asked(const one& before, const pb::Vm
   const bool fresh = before.generation == 0;
   switch (vm.desired()) {
     case pb::DESIRED_DELETED:
+      // It is still in the state for a moment after it was removed here, and that was counted.
+      if (fresh && !found) return std::nullopt;
       return vm_operation::remove;
     case pb::DESIRED_STOPPED:  // one that finished has nobody to stop it
       if (fresh || vm.phase() == pb::PHASE_STOPPED) return std::nullopt;

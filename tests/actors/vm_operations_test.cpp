@@ -59,6 +59,8 @@ TEST(vm_operations, each_is_timed_from_the_wish_to_its_fulfilment) {
   EXPECT_EQ(t.report(701, pb::PHASE_DELETING), "");
   EXPECT_EQ(t.report(710, pb::PHASE_DELETING, "", true), "delete 10");
   EXPECT_EQ(t.report(711, pb::PHASE_RUNNING), "") << "nothing is known of it any more";
+  t.want(712, pb::DESIRED_DELETED);  // the state has not heard yet that it is gone
+  EXPECT_EQ(t.report(713, pb::PHASE_DELETING, "", true), "") << "one deletion is counted once";
 }
 
 TEST(vm_operations, a_restart_by_the_policy_is_a_start) {

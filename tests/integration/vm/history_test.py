@@ -10,7 +10,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, eventually, fetch, is_alive, main, run  # noqa: E402
+from harness import Case, eventually, fetch, full, is_alive, main, run  # noqa: E402
 
 FOREVER = "sleep 100000"
 
@@ -130,7 +130,8 @@ class History(Case):
         eventually("adopted", lambda: self.counted(cluster[0])[0] == {"adopt": 1})
         self.assertEqual(self.counted(cluster[0])[1]["adopted"], 1)
         cluster.ok("vm", "delete", "web")
-        eventually("deleted", lambda: self.counted(cluster[0])[0] == {"adopt": 1, "delete": 1})
+        eventually(lambda: f"deleted: {self.counted(cluster[0])}",
+                   lambda: self.counted(cluster[0])[0] == {"adopt": 1, "delete": 1})
 
     def test_a_vm_of_a_dead_node_says_why_it_moved(self):
         cluster = self.cluster(3)
@@ -144,6 +145,7 @@ class History(Case):
         self.assertRegex(placed, r"^placed on node \d: most_available, score .*, best of 2 that fit$")
         self.assertRegex(runs, "^runs on node ")
 
+    @full
     def test_a_vm_that_no_node_can_run_is_tried_on_each_and_then_less_and_less_often(self):
         cluster = self.cluster(3, "--backend", "qemu", "--backend", "process")
         cluster.ok("vm", "create", "bad", "--kernel", "/no/such/kernel")
