@@ -197,7 +197,7 @@ void vm_manager::sync(const vm_sync& all) {
 
 void vm_manager::observe(const vm_observed& o) {
   const vm_id id{o.report->vm()};
-  account(*o.report);
+  account(o.report);
   unacknowledged_[id] = o.report;
   report();
 }
@@ -312,7 +312,8 @@ void vm_manager::look_at_host() {
   facts_.room.store(storage::look_at_room(facts_.data_dir, before), std::memory_order_relaxed);
 }
 
-void vm_manager::account(const pb::VmReport_One& r) {
+void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
+  const auto& r = *seen;
   if (const auto ended = operations_.seen(r, net::monotonic_ns())) {
     const auto i = static_cast<std::size_t>(ended->what);
     durations_[i].observe(ended->took_ns);
@@ -320,11 +321,11 @@ void vm_manager::account(const pb::VmReport_One& r) {
   }
   const vm_id id{r.vm()};
   if (r.gone())
-    phases_.erase(id);
+    last_reports_.erase(id);
   else
-    phases_[id] = r.phase();
+    last_reports_[id] = seen;
   std::vector<std::size_t> counts(by_phase_.size());
-  for (const auto& [vm, phase] : phases_) ++counts[static_cast<std::size_t>(phase)];
+  for (const auto& [vm, last] : last_reports_) ++counts[static_cast<std::size_t>(last->phase())];
   for (std::size_t i = 0; i < counts.size(); ++i) by_phase_[i].set(counts[i]);
   // Also while it is restarted here.
   if (r.health() == pb::HEALTH_UNWELL)
@@ -403,6 +404,11 @@ void vm_manager::tick() {
   if (own_.has_strangers() && supervisor_.strangers_are_gone()) own_.strangers_are_gone();
   const auto leader = facts_.flags->leader();
   if (const auto now = vm::boottime_ns(); own_.asks(leader, now)) ask(leader, now);
+  // A higher level records more of a report, and the supervisor reports only changes.
+  const auto level = facts_.level.load(std::memory_order_relaxed);
+  if (std::exchange(level_, level) < level)
+    for (const auto& [id, last] : last_reports_)
+      if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
   report();
   report_files();
   for (const auto& command : resting_.tick()) say(command);

@@ -63,7 +63,7 @@ class vm_manager final : public vm_actor::base {
   void say(const pb::Command& c);
   void ask(node_id leader, std::uint64_t now);
   void show_lease();
-  void account(const pb::VmReport_One& r);
+  void account(const std::shared_ptr<const pb::VmReport_One>& seen);
   void bind(metrics::registry& r);
 
   const links& to_;
@@ -92,7 +92,8 @@ class vm_manager final : public vm_actor::base {
   resting_disks resting_;
   kept_data kept_;
   vm_operations operations_;
-  std::map<vm_id, pb::Phase> phases_;  // as last reported
+  std::map<vm_id, std::shared_ptr<const pb::VmReport_One>> last_reports_;
+  std::uint32_t level_ = 0;  // of the cluster, at the last tick
   std::vector<metrics::gauge> by_phase_;
   std::set<vm_id> unwell_;
   std::map<vm_id, std::uint64_t> suspended_;  // bytes of saved memory

@@ -126,7 +126,7 @@ std::vector<std::string> unknown_variables(const config_sources& sources) {
   for (const auto& s : setting_table()) known.push_back(variable_of(s));
   for (const char* other :
        {"ACCEL", "CONFIG", "CONNECT", "FAULTS", "GUEST_DIR", "HISTORY", "OVMF_DIR", "QEMU", "TOKEN",
-        "RUN_DIR", "VIEWER", "VM"})  // what else reads one: README.md of this folder
+        "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // what else reads one: README.md of this folder
     known.push_back("BLIXARD_" + std::string(other));
   std::vector<std::string> out;
   for (const auto& [name, value] : sources.variables) {

@@ -363,11 +363,12 @@ void guard::halt() {
   publish(false);
   if (!monitor_) return;
   // A frozen QEMU would keep its ports from the node on this host that takes the VM over. The
-  // daemon changes the list while the VM runs, and opens the ports again after a thaw.
+  // daemon changes the list while the VM runs, and opens the ports again after a thaw. This comes
+  // first because `stop` can wait for the replicas of a disk.
   if (plan_.has_user_links)
     if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
       for (const auto& forward : plan->nat_ports)
-        monitor_->ask(human_command, to_close_forward(forward), -1, [](const auto&) {});
+        monitor_->ask(human_command, hostfwd_remove(forward), -1, [](const auto&) {});
   monitor_->hold(guard_monitor::cause::lease);
 }
 

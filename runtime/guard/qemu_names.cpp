@@ -1,6 +1,7 @@
 #include "runtime/guard/qemu_names.hpp"
 
 #include <nlohmann/json.hpp>
+
 namespace blixard::vm {
 
 std::string node_of_disk(std::string_view id) {
@@ -17,11 +18,11 @@ std::string serial_of_disk(const std::string& name) {
   return name.substr(0, serial_max);
 }
 
-std::string to_open_forward(const std::string& forward) {
+std::string hostfwd_add(const std::string& forward) {
   return nlohmann::json{{"command-line", "hostfwd_add net0 " + forward}}.dump();
 }
 
-std::string to_close_forward(const std::string& forward) {
+std::string hostfwd_remove(const std::string& forward) {
   const auto host_side = forward.substr(0, forward.find('-'));
   return nlohmann::json{{"command-line", "hostfwd_remove net0 " + host_side}}.dump();
 }

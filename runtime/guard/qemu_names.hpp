@@ -18,7 +18,7 @@ namespace blixard::vm {
 /// The QMP command, and its arguments, that open and close a port of the first network card.
 /// `forward` is in QEMU's notation: "tcp:127.0.0.1:8080-:80".
 inline constexpr const char* human_command = "human-monitor-command";
-[[nodiscard]] std::string to_open_forward(const std::string& forward);
-[[nodiscard]] std::string to_close_forward(const std::string& forward);
+[[nodiscard]] std::string hostfwd_add(const std::string& forward);
+[[nodiscard]] std::string hostfwd_remove(const std::string& forward);
 
 }  // namespace blixard::vm

@@ -131,7 +131,9 @@ checked build::fill_reach(const invocation& i, pb::VmReach& query) {
 }
 
 bool has_links(const pb::Vm& vm) {
-  return !vm.nics().empty() && vm.missing_addresses() != pb::MISSING_ALL;
+  // A backend is set by the first report of a node.
+  return !vm.nics().empty() && vm.backend() != pb::BACKEND_AUTO &&
+         vm.missing_addresses() != pb::MISSING_ALL;
 }
 
 std::string addresses_text(const pb::Vm& vm) {
@@ -143,9 +145,15 @@ std::string addresses_text(const pb::Vm& vm) {
   return out;
 }
 
+std::string address_line(const pb::Vm& vm) {
+  if (vm.nics().empty() || has_links(vm)) return addresses_text(vm);
+  if (vm.missing_addresses() != pb::MISSING_ALL) return addresses_text(vm) + ", reserved for it";
+  return "none: it gets its network cards when it boots on a node with a network";
+}
+
 std::string addresses6_text(const pb::Vm& vm) {
   std::string out;
-  if (vm.missing_addresses() != pb::MISSING_NONE) return out;
+  if (!has_links(vm) || vm.missing_addresses() != pb::MISSING_NONE) return out;
   for (const auto& nic : vm.nics())
     if (!nic.address6().empty()) out += (out.empty() ? "" : ", ") + nic.address6();
   return out;
@@ -172,13 +180,13 @@ std::string published_text(const pb::VmSpec& spec) {
 json nics_json(const pb::Vm& vm) {
   json out = json::array();
   for (const auto& nic : vm.nics())
-    out.push_back(
-        {{"network", nic.network()},
-         {"address", nic.address()},
-         {"address6", nic.address6()},
-         {"mac", hex_of(nic.mac(), ":")},
-         {"has_address", has_links(vm) && !nic.address().empty()},
-         {"has_address6", vm.missing_addresses() == pb::MISSING_NONE && !nic.address6().empty()}});
+    out.push_back({{"network", nic.network()},
+                   {"address", nic.address()},
+                   {"address6", nic.address6()},
+                   {"mac", hex_of(nic.mac(), ":")},
+                   {"has_address", has_links(vm) && !nic.address().empty()},
+                   {"has_address6", has_links(vm) && vm.missing_addresses() == pb::MISSING_NONE &&
+                                        !nic.address6().empty()}});
   return out;
 }
 

@@ -50,6 +50,8 @@ namespace build {
 
 /// "10.77.0.5", or "10.77.0.5, 10.88.0.5 (shop)".
 [[nodiscard]] std::string addresses_text(const pb::Vm& vm);
+/// For `vm show`: its addresses, or why its guest does not have them.
+[[nodiscard]] std::string address_line(const pb::Vm& vm);
 /// Whether the guest has the network cards that these addresses belong to.
 [[nodiscard]] bool has_links(const pb::Vm& vm);
 [[nodiscard]] std::string addresses6_text(const pb::Vm& vm);

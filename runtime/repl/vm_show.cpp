@@ -397,9 +397,7 @@ std::string vm_text(const pb::Vm& vm, const node_names& names) {
   f.add("first boot", first_boot_text(spec));
   if (has_screen(spec))
     f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
-  f.add("address", vm.nics().empty() || has_links(vm)
-                       ? addresses_text(vm)
-                       : "none: it gets its network cards when it boots on a node with a network");
+  f.add("address", address_line(vm));
   f.add("ipv6", addresses6_text(vm));
   f.add("mac", given_macs_text(vm));
   f.add("ports", ports_text(spec.ports()));

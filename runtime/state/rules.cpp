@@ -162,7 +162,7 @@ class reach {
       say(name + " is " + std::string{phase_name(vm.phase())});
     else if (!node || reach_of(*node).who == pb::Node::REACH_NONE)
       say(name + " is on node " + std::to_string(vm.node()) +
-          ", whose VMs have no addresses: see `node show " + std::to_string(vm.node()) + "`");
+          ", whose VMs do not reach each other: see `node show " + std::to_string(vm.node()) + "`");
     else
       return true;
     return false;

@@ -203,8 +203,8 @@ tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& s
   return true;
 }
 
-/// Whether the guest has its network cards on QEMU's user-mode network. A guest that goes on from
-/// saved memory keeps the cards that it has, or has none, whatever this node gives to others.
+/// Whether the guest has its network cards on QEMU's user-mode network. On a node without a network
+/// of its own, a guest that resumes from saved memory keeps the cards that it has, or has none.
 bool has_user_links(const launch_context& context) {
   if (context.link_mtu != 0) return false;
   return context.incoming == nullptr ? context.has_nat : !context.incoming->links.empty();

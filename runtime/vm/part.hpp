@@ -39,7 +39,7 @@ struct vm_common {
     return environment.options().data_dir + "/disks/" + disk;
   }
   [[nodiscard]] bool is_qemu() const { return plan.backend == backend_kind::qemu; }
-  /// Its guest has the network cards of pb::Vm.nics.
+  /// Whether the guest has the network cards of pb::Vm.nics.
   [[nodiscard]] bool has_links() const { return !plan.taps.empty() || plan.has_user_links; }
   /// Writes to its disks go to other nodes, too; then its guard may let the guest stand still.
   [[nodiscard]] bool is_copying() const { return !plan.copied.folders.empty(); }

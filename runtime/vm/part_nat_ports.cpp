@@ -41,7 +41,7 @@ void nat_ports::settle() {
 }
 
 void nat_ports::close(const std::string& forward) {
-  qemu_.execute(human_command, to_close_forward(forward), [](const qmp_client::answer&) {});
+  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
   std::erase(vm_.plan.nat_ports, forward);
   vm_.keep_plan();
 }
@@ -49,8 +49,8 @@ void nat_ports::close(const std::string& forward) {
 void nat_ports::open(const std::string& forward) {
   ++under_way_;
   // QEMU may have it from a supervisor that ended before it could write that down.
-  qemu_.execute(human_command, to_close_forward(forward), [](const qmp_client::answer&) {});
-  qemu_.execute(human_command, to_open_forward(forward), [this, forward](const auto& answer) {
+  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
+  qemu_.execute(human_command, hostfwd_add(forward), [this, forward](const auto& answer) {
     if (answer && *answer == "\"\"") {  // the command prints only errors
       vm_.plan.nat_ports.push_back(forward);
       vm_.keep_plan();

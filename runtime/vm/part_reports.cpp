@@ -36,7 +36,7 @@ pb::Phase phase_of(condition c, bool wants_up, bool deleting) {
   return pb::PHASE_FAILED;
 }
 
-/// Says what the guest lacks. Where there is none, it says what one would lack on this node.
+/// Returns which addresses the guest lacks. If no guest runs: which one would lack on this node.
 pb::MissingAddresses missing_addresses(const vm_common& vm, backend_kind backend) {
   const auto& node = vm.environment.options();
   const bool is_planned = vm.lives() && !vm.plan.argv.empty();

@@ -65,10 +65,11 @@ tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_p
     if (const auto forward = forward_in(text); forward_would_do && forward.guest == port)
       return way_to_port{INADDR_LOOPBACK, forward.host, {}};
   // Published ports do not serve: they open only once the check has passed.
-  if (plan.has_user_links && forward_would_do)
-    for (const auto& forward : vm.spec().ports())
-      if (forward.guest() == port)
-        return way_to_port{INADDR_LOOPBACK, static_cast<std::uint16_t>(forward.host()), {}};
+  for (const auto& wanted : vm.spec().ports())
+    for (const auto& text : plan.nat_ports)
+      if (const auto open = forward_in(text); forward_would_do && text.starts_with("tcp") &&
+                                              open.host == wanted.host() && open.guest == port)
+        return way_to_port{INADDR_LOOPBACK, open.host, {}};
   return tl::unexpected(
       words::make_reason(pb::Why::NO_WAY_TO_PORT, {port, forward_would_do ? 1U : 0U}));
 }

@@ -58,13 +58,13 @@ class resizing : public std::enable_shared_from_this<resizing> {
   void forward() {
     for (const auto& old : std::vector{has_.forwards})
       if (std::ranges::find(wanted_.forwards, old) == wanted_.forwards.end())
-        tell(to_close_forward(old),
+        tell(hostfwd_remove(old),
              [this, old](const std::string&) { std::erase(has_.forwards, old); });
     for (const auto& fresh : wanted_.forwards) {
       if (std::ranges::find(has_.forwards, fresh) != has_.forwards.end()) continue;
       // It may have it: from a supervisor that ended in between.
-      tell(to_close_forward(fresh), [](const std::string&) {});
-      tell(to_open_forward(fresh), [this, fresh](const std::string& said) {
+      tell(hostfwd_remove(fresh), [](const std::string&) {});
+      tell(hostfwd_add(fresh), [this, fresh](const std::string& said) {
         if (said.empty()) has_.forwards.push_back(fresh);
       });
     }

@@ -88,8 +88,8 @@ struct supervisor_options {
   std::function<void(const pb::VmReport_One&)> on_report;
   /// Of the links that VMs have to this node's network (tap.hpp); 0: there is none.
   std::uint32_t link_mtu = 0;
-  bool has_ipv6 = false;  // on that network
-  bool has_nat = false;   // as in launch_context
+  bool has_ipv6 = false;  // those links carry IPv6
+  bool has_nat = false;   // without them, guests get QEMU's user-mode network
   std::string network_space;
   std::map<std::string, std::string> devices;  // of this host, by name (device_address.hpp)
   /// What a guard that copies disks needs; no node: nothing is copied here.

@@ -11,7 +11,8 @@ import threading
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import lan  # noqa: E402
-from harness import Case, eventually, fetch, main, run  # noqa: E402
+from harness import BIN, Case, Cluster, eventually, fetch, full, main, run  # noqa: E402
+from released import SHARED, needs_release  # noqa: E402
 
 BOOT_SECONDS = 400
 
@@ -46,7 +47,7 @@ class Nat(Case):
                    BOOT_SECONDS)
 
     def check_addresses(self, name, count):
-        """The guest has so many, and they are those that `vm list`, `vm show` and the JSON show."""
+        """The guest has `count` addresses, and they are those that `vm list`, `vm show` and the JSON show."""
         has = re.findall(r"inet6? (\S+)/", self.shell(name, "ip addr show scope global"))
         self.assertEqual(len(has), count)
         for words in (("vm", "list"), ("vm", "show", name)):
@@ -76,7 +77,8 @@ class Nat(Case):
 
         self.shell("web", "echo remembered >/tmp/www/index.html")
         second = first % 3 + 1
-        self.ok("vm", "move", "web", "--to", str(second))
+        self.ok("vm", "move", "web", "--to", str(second), "--live")
+        eventually("the migration ends", lambda: self.runs("web")["node"] == second, BOOT_SECONDS)
         self.answers(8080, "remembered\n")
 
         self.nodes.node(second).kill()
@@ -99,6 +101,7 @@ class Nat(Case):
         self.shell("web", "killall httpd")
         eventually("the port of the unhealthy VM is closed", lambda: "refused" in fetch("127.0.0.1:8082", "/")[1])
 
+    @full
     def test_a_warm_clone_has_its_own_address_and_port(self):
         self.begin(1, "nat")
         self.ok("vm", "create", "base", "--disk", "16M")
@@ -109,6 +112,7 @@ class Nat(Case):
         self.answers(8080)
         self.check_addresses("clone", 1)
 
+    @full
     def test_saved_memory_keeps_its_hardware_until_a_cold_boot(self):
         def suspend_and_resume_with(network):
             self.shell("web", "echo remembered >/tmp/mark")
@@ -130,6 +134,26 @@ class Nat(Case):
         self.check_addresses("web", 1)
         suspend_and_resume_with("auto")
         self.check_addresses("web", 1)
+
+    @needs_release
+    @full
+    def test_a_guest_of_the_last_release_keeps_running_and_its_false_address_is_no_longer_shown(self):
+        self.nodes = Cluster(self.folder, ["--backend", "qemu"], {"BLIXARD_GUEST_DIR": str(guests.folder(agent=True))})
+        self.clusters.append(self.nodes)
+        self.nodes.program = str(SHARED / "compat/blixard-343664e")
+        first, second = self.nodes.add(), self.nodes.add()
+        self.nodes.wait_ready().wait_voters()
+        self.ok("vm", "create", "web", "--node", "1")
+        pid = self.runs("web")["pid"]
+        for node in (first, second):  # the first reports its VM while the level is still 2
+            node.terminate()
+            node.program, node.env = BIN, {**node.env, "BLIXARD_NETWORK": "nat"}
+            node.start()
+            self.nodes.wait_ready()
+            self.shell("web", "true")
+        eventually("the address is gone", lambda: not self.runs("web")["nics"][0]["has_address"])
+        self.check_addresses("web", 0)
+        self.assertEqual(self.runs("web")["pid"], pid)
 
 
 if __name__ == "__main__":

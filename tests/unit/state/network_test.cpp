@@ -276,7 +276,7 @@ TEST_F(networks, what_is_between_two_vms_is_said) {
   on(2, "local");
   EXPECT_THAT(reach(), HasSubstr("'db' is on node 2, whose VMs have no connection to VMs on"));
   on(2, "restricted");
-  EXPECT_THAT(reach(), HasSubstr("whose VMs have no addresses"));
+  EXPECT_THAT(reach(), HasSubstr("whose VMs do not reach each other"));
 }
 
 TEST_F(networks, no_rules_hold_on_a_bridge) {

@@ -87,7 +87,7 @@ function addresses(vm) {
     ...vm.nics.map(nic => [`Network ${nic.network}`, each(
       [nic.has_address ? nic.address : '', nic.has_address6 ? nic.address6 : '', nic.mac]
         .map(text => text && h('code', text)))]),
-    ['Published', each(vm.publish.map(port => `${port.host}/${port.protocol} of every host → ${port.guest}`))],
+    ['Published', each(vm.publish.map(port => `${port.host}/${port.protocol} → ${port.guest}`))],
     ['Forwarded', each(vm.ports.map(port => `${port.host} of its host → ${port.guest}`))],
   ];
   const hasSome = rows.some(([, value]) => value.length);
