@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
 #include <cerrno>
 #include <charconv>
 #include <chrono>
@@ -36,6 +37,7 @@ struct armed_rules {
   std::mutex guard;
   std::vector<rule> rules;
   std::uint64_t random = 0;
+  std::atomic<bool> has_rules{false};  // without any, a point takes no lock
 };
 armed_rules& armed() {
   static armed_rules all;
@@ -151,6 +153,7 @@ tl::expected<void, std::string> arm(std::string_view spec, std::uint64_t seed) {
   const std::lock_guard lock{all.guard};
   all.rules = std::move(rules);
   all.random = seed;
+  all.has_rules = !all.rules.empty();
   return {};
 }
 
@@ -161,6 +164,7 @@ tl::expected<void, std::string> arm_from_environment(std::uint64_t seed) {
 
 effect hit(std::string_view point) {
   effect result;
+  if (!armed().has_rules.load(std::memory_order_relaxed)) return result;
   std::uint64_t sleep_ms = 0;
   {
     auto& all = armed();

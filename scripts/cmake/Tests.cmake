@@ -32,10 +32,10 @@ function(blixard_add_test name)
   set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT} ENVIRONMENT "${arg_ENVIRONMENT}")
 endfunction()
 
-# blixard_test(NAME [SOURCES pattern...] [LINK library...]): a GoogleTest program, which is one test to ctest.
+# blixard_test(NAME [SOURCES pattern...] [LINK library...] [FULL]): a GoogleTest program, which is one test to ctest.
 # Without SOURCES it has all of the folder's .cpp files that no earlier target has. It is never optimised.
 function(blixard_test name)
-  cmake_parse_arguments(arg "" "" "SOURCES;LINK" ${ARGN})
+  cmake_parse_arguments(arg "FULL" "" "SOURCES;LINK" ${ARGN})
   if(NOT arg_SOURCES)
     set(arg_SOURCES *.cpp)
   endif()
@@ -46,7 +46,11 @@ function(blixard_test name)
   target_link_libraries(${name} PRIVATE ${arg_LINK} blixard_proto GTest::gmock GTest::gtest GTest::gtest_main)
   blixard_link_hot_first(${name} ${arg_LINK})
   blixard_use_precompiled(${name} blixard_test_pch)
-  blixard_add_test(${name} COMMAND ${name} CASES)
+  set(tier)
+  if(arg_FULL)
+    set(tier FULL)
+  endif()
+  blixard_add_test(${name} COMMAND ${name} CASES ${tier})
 endfunction()
 
 # blixard_check_test_files(): a test file that no target has would never run, and nobody would notice.

@@ -6,28 +6,35 @@ target_link_libraries(blixard_failing_disk PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(blixard_failing_disk blixard blixard_texts)  # `tests/integration/all` builds what the tests run
 
 # Drives the supervisor with real QEMU.
-blixard_test(qemu_vm_test SOURCES vm/*.cpp LINK blixard_vm)
+blixard_test(qemu_vm_test SOURCES vm/*.cpp LINK blixard_vm FULL)
 target_compile_definitions(qemu_vm_test PRIVATE
   VM_TEST_HELPER="$<TARGET_FILE:vm_test_helper>" SCRIPTS_GUEST="${CMAKE_SOURCE_DIR}/scripts/guest")
 add_dependencies(qemu_vm_test vm_test_helper)
 set_tests_properties(qemu_vm_test PROPERTIES TIMEOUT 1500 COST 100)
 
 set(environment BLIXARD_BIN=$<TARGET_FILE:blixard> BLIXARD_FAILING_DISK=$<TARGET_FILE:blixard_failing_disk>)
+# These have only long cases, and shorter tests cover their features.
+set(full cluster/kill_test vm/away_test vm/cloud_init_test vm/identity_test vm/soak_test vm/storm_test
+  vm/takeover_test vm/warm_cluster_test)
 blixard_claim(files */*_test.py)
 foreach(file IN LISTS files)
   string(REGEX MATCH "([^/]+)/[^/]+_test.py$" name "${file}")
   set(folder integration/${CMAKE_MATCH_1})
   cmake_path(REMOVE_EXTENSION name)
-  blixard_add_test(${name} COMMAND ${Python3_EXECUTABLE} ${file} CASES FOLDER ${folder}
+  set(tier)
+  if(name IN_LIST full)
+    set(tier FULL)
+  endif()
+  blixard_add_test(${name} COMMAND ${Python3_EXECUTABLE} ${file} CASES ${tier} FOLDER ${folder}
     TIMEOUT 1800 ENVIRONMENT ${environment})
   set_tests_properties(${name} PROPERTIES COST 50)
 endforeach()
 # Once more with each later release.
-foreach(release f3ebe34 343664e)
-  blixard_add_test(compat/mixed_${release}_test CASES FOLDER integration/compat
-    COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py
-    ENVIRONMENT ${environment} BLIXARD_RELEASED=${release})
-endforeach()
+set(mixed ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/compat/mixed_test.py)
+blixard_add_test(compat/mixed_f3ebe34_test COMMAND ${mixed} CASES FULL FOLDER integration/compat
+  ENVIRONMENT ${environment} BLIXARD_RELEASED=f3ebe34)
+blixard_add_test(compat/mixed_343664e_test COMMAND ${mixed} -k states_stay_equal CASES FOLDER integration/compat
+  ENVIRONMENT ${environment} BLIXARD_RELEASED=343664e)  # the other case needs a release without permissions
 
 if(BLIXARD_PROFILE STREQUAL release)  # which has no fault points
   set_tests_properties(faults/fault_points_test PROPERTIES DISABLED ON)
@@ -37,4 +44,5 @@ endif()
 # These run scripts that build, and only one at a time may build in a folder.
 set_tests_properties(readme/readme_test package/package_test PROPERTIES RESOURCE_LOCK build_folder)
 # The longest start first, or the machine would wait for one of them in the end.
-set_tests_properties(vm/cloud_init_test package/package_test PROPERTIES COST 1000)
+set_tests_properties(vm/cloud_init_test vm/guest_test package/package_test PROPERTIES COST 1000)
+set_tests_properties(page/page_test readme/readme_test vm/firmware_test vm/nat_test PROPERTIES COST 100)

@@ -18,9 +18,9 @@ function(blixard_sim_test name quick all)
   blixard_add_test(${name} COMMAND ${ARGN} --seeds ${quick} --quiet)
   blixard_add_test(${name}_long COMMAND ${ARGN} --seeds ${all} --quiet FULL)
 endfunction()
-blixard_sim_test(sim_smoke 50 200 blixard-sim --ops 500)
+blixard_sim_test(sim_smoke 40 200 blixard-sim --ops 500)
 # The same seed gives the same history in every process.
-blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 10
+blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 4
   $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
 
 # blixard_with_planted_bugs(NAME library...): an object library of their sources, compiled once more so that

@@ -9,7 +9,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
-from harness import SharedCluster, environment, eventually, main, run  # noqa: E402
+from harness import SharedCluster, environment, eventually, full, main, run  # noqa: E402
 
 GENERATOR = ("oazapfts@6.3.0", "@oazapfts/runtime@1.0.4", "typescript@5.8.3")
 PROGRAM = """
@@ -52,6 +52,7 @@ class Tools(SharedCluster):
         self.assertIn("8080", str(vm["publish"]))
         self.assertEqual(play(), ("0", vm, network))
 
+    @full
     def test_a_generated_client_compiles_and_lists_vms(self):
         if not shutil.which("npm"):
             self.skipTest("npm is not installed, and Debian has no generator of OpenAPI clients")

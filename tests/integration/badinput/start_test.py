@@ -12,7 +12,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from disk import fill, mount  # noqa: E402
-from harness import Case, Cluster, Exited, Node, eventually, fetch, main, run  # noqa: E402
+from harness import Case, Cluster, Exited, Node, eventually, fetch, full, main, run  # noqa: E402
 
 USAGE, CONFIGURATION, BIND, LOCKED, FOREIGN, TOO_NEW, CORRUPT, NO_SPACE, WRITE = (
     2,
@@ -174,6 +174,7 @@ class Start(Case):
         eventually("it leads", theirs.is_ready)
         self.assertEqual(theirs.ok("kv", "get", "k")["value"], "theirs")
 
+    @full
     def test_a_node_of_another_cluster_is_kept_out_and_says_so(self):
         ours = self.one()
         folder = self.folder / "other"

@@ -6,10 +6,11 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, eventually, free_port, main  # noqa: E402
+from harness import Case, eventually, free_port, full, main  # noqa: E402
 
 
 class SecondCluster(Case):
+    @full
     def test_a_first_node_without_its_disk_acknowledges_nothing_in_the_cluster_that_it_makes(self):
         cluster = self.cluster(3)
         first = cluster[0]
@@ -59,6 +60,7 @@ class Addresses(Case):
             <= {n["address"] for n in cluster.ok("cluster", "status")["nodes"]},
         )
 
+    @full
     def test_all_have_moved_and_each_is_told_where_the_others_are(self):
         cluster = self.stopped()
         self.move(*cluster)
@@ -96,6 +98,7 @@ class Addresses(Case):
             node.start()
         self.finds_together(cluster)
 
+    @full
     def test_who_finds_nobody_is_told_what_helps(self):
         cluster = self.stopped(2)
         first, second = cluster

@@ -11,7 +11,7 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Cluster, ctl, eventually, main, run  # noqa: E402
+from harness import Case, Cluster, ctl, eventually, full, main, run  # noqa: E402
 from wire import QUERY, Wire, field, fields, frame, hello  # noqa: E402
 
 AT_ONCE = 4  # actors/backup.hpp, open_max
@@ -74,6 +74,7 @@ class Backup(Case):
             cluster.ok("kv", "put", f"filler/{i}", value)
         return value
 
+    @full
     def test_under_writes_it_has_all_that_was_acknowledged_and_nothing_of_a_later_moment(self):
         cluster = self.cluster(3)
         last = self.fill(cluster)
@@ -130,6 +131,7 @@ class Backup(Case):
         self.assertGreater(back.ok("vm", "create", "new", *words)["id"], later["id"])
         self.assertGreater(back.ok("kv", "put", "new", "v")["version"], version)
 
+    @full
     def test_a_vm_whose_disk_was_not_restored_waits_and_says_so(self):
         node = self.cluster(1, "--vcpus", "8")[0]
         node.ok("vm", "create", "db", "--disk", "1M", "--memory", "32M", "--command", WRITER)
@@ -143,6 +145,7 @@ class Backup(Case):
         back.ok("vm", "start", "db", "--accept-loss")
         back.ok("wait", "vm", "db", "--timeout", "60")
 
+    @full
     def test_what_a_node_hands_out_at_a_time_is_bounded(self):
         cluster = self.cluster(1)
         self.fill(cluster)

@@ -5,6 +5,7 @@ node's help.
 import json
 import pathlib
 import queue
+import signal
 import subprocess
 import sys
 import threading
@@ -21,7 +22,7 @@ from harness import (  # noqa: E402
     eventually,
     fetch,
     free_port,
-    main,
+    full, main,
     run,
     start_ticks,
 )
@@ -221,6 +222,7 @@ class Retries(Case):
             "another client's command is another command",
         )
 
+    @full
     def test_a_counter_is_exact_when_its_client_retries_whatever_is_unknown(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "counter", "0")
@@ -270,6 +272,7 @@ class Credits(Case):
         answers = [box.get(timeout=PATIENCE) for box in boxes]
         return Counter(a.get("error", {}).get("code", a["op"]) for a in answers)
 
+    @full
     def test_a_leader_that_hung_longer_than_the_deadlines_costs_a_connection_nothing(self):
         cluster = self.cluster(3)
         leader = cluster.leader()
@@ -398,6 +401,8 @@ class Facts(Case):
         cluster.ok("wait", "vm", "web", "--for=running")
         cluster.digests()
         status = cluster.ok("cluster", "status")
+        for node in cluster:  # all at once, or those that still run would miss the leader
+            node.process.send_signal(signal.SIGSTOP)
         for node in cluster:
             node.suspend()
         for node in cluster:

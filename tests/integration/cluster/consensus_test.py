@@ -9,7 +9,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, ctl, eventually, fetch, main, run  # noqa: E402
+from harness import Case, ctl, eventually, fetch, full, main, run  # noqa: E402
 from workload import Workload  # noqa: E402
 
 FAILOVER_SECONDS = 2  # from the death of a leader to the first write through another node
@@ -99,6 +99,7 @@ class Consensus(Case):
         self.check(load.stop(), cluster)
         self.assertLessEqual(max(pauses), FAILOVER_SECONDS, pauses)
 
+    @full
     def test_a_killed_follower_disturbs_nobody_and_comes_back_with_its_data(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
@@ -189,6 +190,7 @@ class Consensus(Case):
         self.progress(load)
         self.check(load.stop(), cluster)
 
+    @full
     def test_a_second_signal_ends_a_node_at_once_and_loses_nothing(self):
         cluster = self.cluster(3)
         load = Workload(cluster)

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Exited, Node, eventually, main  # noqa: E402
+from harness import Case, Exited, Node, eventually, full, main  # noqa: E402
 from wire import Crowd  # noqa: E402
 
 
@@ -58,6 +58,7 @@ class Copies(Case):
         third.start()
         self.assertFalse(third.ready["recovering"])
 
+    @full
     def test_a_whole_cluster_goes_on_with_what_its_copies_have(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "kept", "1")
@@ -85,6 +86,7 @@ class Copies(Case):
         cluster.wait_ready()
         self.assertEqual(cluster.ok("kv", "get", "next")["value"], "1")
 
+    @full
     def test_a_lone_node_goes_on_with_its_copy_wherever_it_is(self):
         cluster = self.cluster(1)
         node = cluster[0]

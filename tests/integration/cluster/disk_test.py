@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from disk import FailingDisk, fill, mount  # noqa: E402
-from harness import Case, ctl, eventually, fetch, main, run  # noqa: E402
+from harness import Case, ctl, eventually, fetch, full, main, run  # noqa: E402
 from workload import Workload  # noqa: E402
 
 FLAGS = ("--segment-bytes", "65536")
@@ -33,6 +33,7 @@ class Disk(Case):
         (self.folder / f"node{number}").symlink_to(path / "data")
         return self.cluster(3, *FLAGS), path
 
+    @full
     def test_a_node_without_free_inodes_has_a_full_disk(self):
         path = mount(self, "256m", "nr_inodes=200")
         (path / "data").mkdir()
@@ -95,6 +96,7 @@ class Disk(Case):
             cluster, cluster[0], fill_it, lambda: os.truncate(ballast, 0)
         )
 
+    @full
     def test_the_same_where_only_the_writes_of_the_log_find_no_space(self):
         disk = FailingDisk(self)
         cluster = self.cluster(3, *FLAGS)
@@ -107,6 +109,7 @@ class Disk(Case):
             cluster, node, lambda: disk.begin("full"), lambda: disk.end("full")
         )
 
+    @full
     def test_a_full_follower_disturbs_nobody_also_when_it_is_killed(self):
         cluster, path = self.with_small_disk(2)
         self.leads(cluster, cluster[0])
@@ -123,6 +126,7 @@ class Disk(Case):
         cluster.wait_ready()
         self.check(load, cluster)
 
+    @full
     def test_when_all_disks_are_full_commands_are_refused_and_nothing_is_lost(self):
         path = mount(self, "48m")  # a node is ready again with 16 MiB
         self.folder, outside = path, self.folder

@@ -9,7 +9,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Cluster, ctl, eventually, main  # noqa: E402
+from harness import Case, Cluster, ctl, eventually, full, main  # noqa: E402
 from partition import Network  # noqa: E402
 from workload import Workload  # noqa: E402
 
@@ -62,6 +62,7 @@ class Faults(Case):
             leader.ok("kv", "get", "color")["value"], ("new", "lost") if code == 7 else ("new",)
         )
 
+    @full
     def test_a_node_that_hears_but_is_not_heard_does_not_stop_the_others(self):
         cluster, network = self.networked()
         load = Workload(cluster)
@@ -73,6 +74,7 @@ class Faults(Case):
         network.heal(reset=True)
         self.heals(load, cluster)
 
+    @full
     def test_a_node_that_was_cut_off_does_not_depose_the_leader_when_it_returns(self):
         cluster, network = self.networked()
         away = cluster.followers()[0]
@@ -85,6 +87,7 @@ class Faults(Case):
         self.assertIs(cluster.leader(), leader)
         self.assertEqual(cluster.ok("cluster", "status")["term"], term)
 
+    @full
     def test_a_leader_that_reaches_only_one_of_two_followers_goes_on(self):
         cluster, network = self.networked()
         load = Workload(cluster)
@@ -96,6 +99,7 @@ class Faults(Case):
         self.heals(load, cluster)
         self.assertTrue(second.is_running())
 
+    @full
     def test_any_faults_in_any_order_leave_one_history(self):
         cluster, network = self.networked()
         load = Workload(cluster, timeout_ms=2000)

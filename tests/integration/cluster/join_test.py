@@ -16,7 +16,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from clock import later  # noqa: E402
 from harness import (  # noqa: E402
-    BIN, PATIENCE, Case, Cluster, Exited, Node, environment, eventually, free_port, main, run)
+    BIN, PATIENCE, Case, Cluster, Exited, Node, environment, eventually, free_port, full, main, run)
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 WORD = re.compile(r"sudo blixard join (blx1\w+)")
@@ -240,6 +240,7 @@ class Hosts(Case):
         self.assertTrue((empty.data / "former-1/node.json").exists())
         self.are_ready(a, 1, 2)
 
+    @full
     def test_a_lost_certificate_key_or_disk(self):
         a, b, c = self.three()
         a.root("kv", "put", "k", "v")
@@ -302,6 +303,7 @@ class Hosts(Case):
     def are_led(self, asked):
         eventually("there is a leader", lambda: asked.ctl("kv", "put", "led", "yes")[0] == 0)
 
+    @full
     def test_a_backup_has_no_key_and_its_cluster_gets_a_new_authority(self):
         a, word = self.first()
         a.root("kv", "put", "k", "v")

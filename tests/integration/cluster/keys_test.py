@@ -11,7 +11,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
-from harness import PATIENCE, Case, Cluster, Exited, eventually, main  # noqa: E402
+from harness import PATIENCE, Case, Cluster, Exited, eventually, full, main  # noqa: E402
 from join_test import WORD, Host  # noqa: E402
 from tls_test import Certificates, tls_failures  # noqa: E402
 
@@ -126,6 +126,7 @@ class OwnAuthority(KeysCase):
             self.assertEqual(says, f"node {target.number} does not know node {number} by this key")
         self.assertLess(status_of(target)["term"], HIGH_TERM)
 
+    @full
     def test_only_noted_keys_count_and_who_was_away_learns_the_new_ones(self):
         one, two, three, four, witness = self.all
 

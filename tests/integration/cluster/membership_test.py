@@ -7,7 +7,7 @@ import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Cluster, Exited, Node, ctl, eventually, main, run  # noqa: E402
+from harness import Case, Cluster, Exited, Node, ctl, eventually, full, main, run  # noqa: E402
 from workload import Workload  # noqa: E402
 
 SMALL = ("--snapshot-entries", "200", "--segment-bytes", "64K")
@@ -110,6 +110,7 @@ class Membership(Case):
         cluster.wait_ready()
         self.equal_states(cluster)
 
+    @full
     def test_a_node_that_was_down_catches_up_by_snapshot_and_by_log(self):
         cluster = self.cluster(3, *SMALL)
         down = cluster.followers()[0]
@@ -255,6 +256,7 @@ class Membership(Case):
         eventually("who has everything leads again", lambda: cluster.leader() is leader)
         self.assertEqual(witness.ok("kv", "get", "alone")["value"], payload)
 
+    @full
     def test_a_witness_whose_id_another_disk_took_over_while_it_hung_ends_when_it_wakes(self):
         cluster = self.cluster(2)
         hung = cluster.add("--witness")
@@ -319,6 +321,7 @@ class Membership(Case):
         self.equal_states(cluster)
         self.assertEqual(cluster.ctl("cluster", "remove", str(gone.number))[0], 3)
 
+    @full
     def test_a_removed_leader_exits_13_and_another_one_leads(self):
         cluster = self.cluster(3)
         load = Workload(cluster, clients=6)
@@ -337,6 +340,7 @@ class Membership(Case):
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
         self.equal_states(cluster)
 
+    @full
     def test_a_node_that_is_down_and_then_removed_is_no_more_shown(self):
         cluster = self.cluster(3)
         gone = cluster.followers()[0]
@@ -352,6 +356,7 @@ class Membership(Case):
         gone.start()
         self.assertEqual(gone.process.wait(30), 13)
 
+    @full
     def test_a_removed_node_that_was_down_learns_it_when_it_comes_back(self):
         cluster = self.cluster(3)
         gone = cluster.followers()[0]
@@ -362,6 +367,7 @@ class Membership(Case):
         self.assertEqual(gone.process.wait(30), 13)
         self.assertEqual(cluster.ok("cluster", "status")["term"], term, "it disturbed the others")
 
+    @full
     def test_a_removed_witness_that_was_down_learns_it_when_it_comes_back(self):
         cluster = self.cluster(2)
         gone = cluster.add("--witness")
@@ -372,6 +378,7 @@ class Membership(Case):
         self.assertEqual(gone.process.wait(30), 13)
         self.assertIn("removed from the cluster", gone.next_event()["error"])
 
+    @full
     def test_a_second_node_with_the_id_of_one_that_is_up_is_not_admitted(self):
         cluster = self.cluster(3)
         digests = cluster.digests()

@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, PATIENCE, Case, Exited, environment, computes, eventually, main, run  # noqa: E402
+from harness import BIN, PATIENCE, Case, Exited, environment, computes, eventually, full, main, run  # noqa: E402
 from vm_watch import VmWatch, lone_command  # noqa: E402
 from wire import Crowd  # noqa: E402
 
@@ -176,6 +176,7 @@ class Recover(Case):
         first.ok("vm", "start", "db", "--accept-loss")
         self.becomes(first, "db", phase="running")
 
+    @full
     def test_a_majority_that_comes_back_ends_when_it_meets_the_new_cluster(self):
         cluster = self.cluster(3)
         first, *others = cluster
@@ -210,6 +211,7 @@ class Recover(Case):
         eventually("it runs on the survivor again", lambda: runs_on() == [1])
         eventually("nothing stays frozen there", lambda: [node for node, _ in watch.alive()[vm]] == [1])
 
+    @full
     def test_a_backup_that_is_tried_elsewhere_ends_nobody(self):
         cluster = self.cluster(2)
         first, second = cluster
@@ -223,6 +225,7 @@ class Recover(Case):
         eventually("it is refused", lambda: "not talk to members of cluster" in second.log())
         self.assertTrue(second.is_running())
 
+    @full
     def test_a_recovery_that_was_interrupted_is_finished_by_the_next_one(self):
         cluster = self.cluster(3)
         survivor = cluster.node(1)

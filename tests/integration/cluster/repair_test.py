@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from damage import entries, flip  # noqa: E402
-from harness import Case, Exited, ctl, eventually, fetch, main  # noqa: E402
+from harness import Case, Exited, ctl, eventually, fetch, full, main  # noqa: E402
 from workload import Workload  # noqa: E402
 
 NO_LEADER_SECONDS = 3  # many election timeouts, in which none may be elected
@@ -84,6 +84,7 @@ class Repair(Case):
         self.lives_without(load, cluster, cluster.leader())
         self.check(load, cluster)
 
+    @full
     def test_a_damaged_leader_comes_back_as_a_follower_and_may_lead_again(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
@@ -99,6 +100,7 @@ class Repair(Case):
         self.progress(load)
         self.check(load, cluster)
 
+    @full
     def test_a_damaged_last_entry_and_a_lost_segment_are_repaired_too(self):
         cluster = self.cluster(3, "--segment-bytes", "65536")
         load = Workload(cluster)
@@ -147,6 +149,7 @@ class Repair(Case):
 
     # ------------------------------------------------------------------ what it must not do
 
+    @full
     def test_a_damaged_node_does_not_vote_for_a_leader_that_lacks_a_committed_write(self):
         cluster = self.cluster(3)
         leader, (behind, victim) = cluster.leader(), cluster.followers()
@@ -179,6 +182,7 @@ class Repair(Case):
                 self.assertEqual(value, f"written by two of three {i}")
         self.assertEqual(len(set(cluster.digests())), 1)
 
+    @full
     def test_a_removed_node_that_joins_again_with_an_empty_disk_votes_only_when_it_is_whole(self):
         cluster = self.cluster(3)
         leader, (removed, _) = cluster.leader(), cluster.followers()
@@ -197,6 +201,7 @@ class Repair(Case):
         nodes = node.ok("cluster", "status")["nodes"]
         return next(n["role"] for n in nodes if n["id"] == node.number)
 
+    @full
     def test_two_of_three_damaged_are_repaired_one_after_the_other_by_the_leader(self):
         cluster = self.cluster(3)
         load = Workload(cluster)
@@ -211,6 +216,7 @@ class Repair(Case):
         self.lives_without(load, cluster, leader)
         self.check(load, cluster)
 
+    @full
     def test_two_of_three_damaged_without_a_leader_end_with_10_and_nothing_is_lost(self):
         cluster = self.cluster(3)
         for i in range(50):
@@ -246,6 +252,7 @@ class Repair(Case):
         self.assertEqual(len(set(after)), 1)
         self.assertGreater(after[0][0], digest[0])
 
+    @full
     def test_a_node_that_lost_its_vote_says_how_it_joins_again(self):
         cluster = self.cluster(3)
         cluster.ok("kv", "put", "before", "1")

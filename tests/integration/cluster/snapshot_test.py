@@ -11,7 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, SEED, Case, eventually, fetch, main, run  # noqa: E402
+from harness import BIN, SEED, Case, eventually, fetch, full, main, run  # noqa: E402
 from partition import Network  # noqa: E402
 from workload import Workload  # noqa: E402
 
@@ -69,6 +69,7 @@ class Snapshots(Case):
         # At most what was in flight when it died is sent again.
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
 
+    @full
     def test_a_sender_that_is_killed_half_way_goes_on(self):
         cluster = self.cluster(1, *SLOW)
         self.grow(cluster)
@@ -84,6 +85,7 @@ class Snapshots(Case):
         self.assertGreater(size, 1.5 * HALF)
         self.assertLess(sent_bytes(leader), size - before + HALF - 500_000)
 
+    @full
     def test_a_connection_that_is_cut_half_way_costs_what_was_in_flight(self):
         net = Network(2)
         self.addCleanup(net.close)
@@ -101,6 +103,7 @@ class Snapshots(Case):
         self.expect_sent_once(leader, self.size_of_snapshot(leader), HALF - 500_000)
         self.assertNotIn("does not get there", leader.log())
 
+    @full
     def test_a_slow_one_holds_up_neither_heartbeats_nor_writes(self):
         cluster = self.cluster(3, *SLOW)
         leader = cluster.leader()
@@ -133,6 +136,7 @@ class Snapshots(Case):
         cluster.wait_voters()
         self.assertIsNone(load.poll(), "the load went on")
 
+    @full
     def test_a_node_whose_disk_is_lost_comes_back_by_one_command_under_load(self):
         cluster = self.cluster(3)
         load = Workload(cluster, clients=6)
@@ -150,6 +154,7 @@ class Snapshots(Case):
         self.assertEqual(load.stop().problems(cluster.running())[:10], [])
         self.assertEqual(len(set(cluster.digests())), 1)
 
+    @full
     def test_a_node_that_lost_its_disk_does_not_help_to_elect_one_that_lacks_a_write(self):
         cluster = self.cluster(3)
         lost, behind = cluster.followers()

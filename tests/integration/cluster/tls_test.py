@@ -17,7 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import wire  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, main, run  # noqa: E402
+from harness import SEED, Case, Cluster, Exited, Node, eventually, fetch, full, main, run  # noqa: E402
 
 USAGE, CONFIGURATION, BIND, FOREIGN, TLS = 2, 3, 4, 6, 14  # of a node
 NOT_AUTHORISED = 4  # of a client
@@ -102,6 +102,7 @@ class Works(TlsCase):
         )
         self.assertEqual((code, json.loads(out)["errors"]), (0, 0), err)
 
+    @full
     def test_a_survivor_hears_the_others_with_and_without_certificates(self):
         cluster = self.tls_cluster(3)
         first, second, third = cluster

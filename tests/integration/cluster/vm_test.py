@@ -13,7 +13,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import BIN, Case, Node, computes, eventually, is_alive, main, run  # noqa: E402
+from harness import BIN, Case, Node, computes, eventually, full, is_alive, main, run  # noqa: E402
 from heartbeats import Heartbeats  # noqa: E402
 
 NOTICE_SECONDS = 5  # a VM that crashed is noticed within 1 s; this much is left to a busy machine
@@ -186,6 +186,7 @@ class Vms(Case):
         cluster.ok("disk", "delete", kept["id"])
         self.assertEqual(cluster.ok("vm", "show", "web")["traces"], [])
 
+    @full
     def test_logs_of_a_vm_on_no_node_are_what_it_printed_last(self):
         cluster = self.cluster(3, each=[["--label", "zone=a"], [], []])
         first, *others = cluster
@@ -480,6 +481,7 @@ class Vms(Case):
         self.lives("web")
         self.assertEqual([r.pid for r in self.beats["web"].runs()], [vm["pid"]])
 
+    @full
     def test_a_node_with_another_disk_runs_nothing_beside_what_it_ran_before(self):
         cluster = self.cluster(3)
         self.lead(cluster, 1)
@@ -509,6 +511,7 @@ class Vms(Case):
             cluster.wait_voters().wait_ready()
         self.assertEqual([r.node for r in self.beats["web"].runs()], [2, 2, 2, 2])
 
+    @full
     def test_a_node_whose_id_another_disk_took_over_while_it_hung_ends_when_it_wakes(self):
         cluster = self.cluster(3)
         self.lead(cluster, 1)

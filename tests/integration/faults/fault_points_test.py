@@ -8,7 +8,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Cluster, Exited, Node, eventually, fetch, is_alive, main  # noqa: E402
+from harness import Case, Cluster, Exited, Node, eventually, fetch, full, is_alive, main  # noqa: E402
 from heartbeats import Heartbeats  # noqa: E402
 from status_page import StatusPage  # noqa: E402
 from workload import Workload  # noqa: E402
@@ -132,6 +132,7 @@ class FaultPoints(Case):
         self.assertEqual((fatal["event"], fatal["code"]), ("fatal", 15))
         self.assertIn("the node-state actor died: fault point apply.before", fatal["error"])
 
+    @full
     def test_frames_that_get_lost_change_no_outcome(self):
         kinds = ("raft", "command", "query", "answer", "lease", "lease_grant")
         faults = ",".join(

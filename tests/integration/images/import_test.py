@@ -14,7 +14,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 import efi_guest  # noqa: E402
-from harness import SharedCluster, eventually, main, run  # noqa: E402
+from harness import SharedCluster, eventually, full, main, run  # noqa: E402
 
 MIB = 1 << 20
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
@@ -146,6 +146,7 @@ class Import(SharedCluster):
         self.assertIn(f"-uuid\0{UUID}\0", pathlib.Path(f"/proc/{pid}/cmdline").read_text())
         self.assertEqual((self.folder / "web.ova").read_bytes(), source)
 
+    @full
     def test_a_system_without_a_loader_at_the_usual_place_gets_a_boot_entry_which_new_variables_lack(self):
         efi_guest.need()
         efi_guest.disk(self.folder / "disk.raw", efi_guest.loader(self.folder), "/EFI/debian/grubx64.efi")

@@ -17,7 +17,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import counting_disk  # noqa: E402
 from api import Api  # noqa: E402
-from harness import BIN, Case, environment, eventually, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, full, main  # noqa: E402
 
 SMALL = ("--memory", "32M", "--vcpus", "1")
 
@@ -231,6 +231,7 @@ class Snapshots(Case):
         subprocess.run(["qemu-img", "convert", "-O", "raw", new, self.folder / "more"], check=True)
         self.assertEqual((self.folder / "more").read_bytes(), bytes(3 << 20))
 
+    @full
     def test_a_vm_that_is_on_no_node_can_be_kept(self):
         cluster = self.start(3)
         self.counts(cluster, "web", 3)
@@ -291,6 +292,7 @@ class Snapshots(Case):
             )
             self.assertEqual(taken["files"][0]["sha256"], good)
 
+    @full
     def test_a_client_that_is_interrupted_leaves_nothing(self):
         cluster = self.large()
         node = cluster[0]
@@ -344,6 +346,7 @@ class Snapshots(Case):
         self.counts(cluster, "web", self.said(cluster, "web")[-1] + 3)
         cluster.ok("snapshot", "create", "web", "again")
 
+    @full
     def test_no_guest_waits_for_the_target_of_a_backup(self):
         cluster = self.large()
         node = cluster[0]

@@ -33,7 +33,7 @@ BIN = os.environ["BLIXARD_BIN"]
 PATIENCE = 60  # seconds for anything that should happen soon
 LOG_TAIL_LINES = 60
 CRASH_SIGNALS = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGTRAP}
-CRASH_TEXT = re.compile(rb"check failed: |Sanitizer|runtime error: |terminate called")
+CRASH_TEXT = re.compile(rb"(check failed: |Sanitizer|runtime error: |terminate called).*")
 
 
 def environment(**more):
@@ -141,7 +141,7 @@ class Node:
     A restart takes the port of the first start again, so that its peers find it.
     """
 
-    made = []  # all nodes of this process
+    made = []  # the nodes of this process that were not found to have crashed
 
     def __init__(self, folder, number, flags, env=None):
         Node.made.append(self)
@@ -223,10 +223,16 @@ class Node:
     def is_running(self):
         return self.process is not None and self.process.poll() is None
 
-    def has_crashed(self):
-        codes = [process.poll() for process in [*self.former, self.process] if process]
-        logged = self.log_path.exists() and CRASH_TEXT.search(self.log_path.read_bytes())
-        return bool(logged) or any(code and -code in CRASH_SIGNALS for code in codes)
+    def crash(self):
+        """What shows that it, or the guard of one of its VMs, has crashed; None if nothing does."""
+        for process in filter(None, [*self.former, self.process]):
+            if -(process.poll() or 0) in CRASH_SIGNALS:
+                return f"node {self.number} died of {signal.Signals(-process.returncode).name}"
+        for log in (self.log_path, *self.data.glob("vms/*/guard.log")):
+            with contextlib.suppress(OSError):  # the test may have removed it
+                if found := CRASH_TEXT.search(log.read_bytes()):
+                    return f"{log}: {found[0].decode(errors='replace')}"
+        return None
 
     def kill(self):
         """kill -9, and waits for the end."""
@@ -422,8 +428,10 @@ class Case(unittest.TestCase):
         return len(self._result.failures) + len(self._result.errors)
 
     def _end_all(self):
-        if self._bad() > self._bad_before:
-            self.may_retry = not any(node.has_crashed() for node in Node.made)
+        crashes = {node: crash for node in Node.made if (crash := node.crash())}
+        Node.made = [node for node in Node.made if node not in crashes]
+        self.may_retry = not crashes
+        if crashes or self._bad() > self._bad_before:
             self.say_what_happened()
         for cluster in self.clusters:
             cluster.end()
@@ -433,6 +441,8 @@ class Case(unittest.TestCase):
             with contextlib.suppress(OSError):  # it has ended meanwhile
                 if ours in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes():
                     os.kill(int(pid), signal.SIGKILL)
+        if crashes:  # also where the cluster carried on without it
+            self.fail("; ".join(crashes.values()))
 
     def say_what_happened(self):
         for log in sorted(self.folder.glob("**/*.log")):

@@ -94,6 +94,9 @@ def write_report(path, result, retried):
         element(name)
     for case, reason in result.skipped:
         ElementTree.SubElement(element(name_of(case)), "skipped", message=reason)
+    for case, _ in result.failures + result.errors:
+        if name_of(case) not in retried:
+            ElementTree.SubElement(element(name_of(case)), "failure")
     for name, message in retried.items():
         ElementTree.SubElement(element(name), "retried", message=message)
     pathlib.Path(path).parent.mkdir(parents=True, exist_ok=True)
@@ -101,7 +104,7 @@ def write_report(path, result, retried):
 
 
 def passes_again(name):
-    """Runs a case in a new process, since its module may have been set up for good. A skip does not pass."""
+    """Runs a case in a new process, since the setup of its module cannot be repeated. A skip does not pass."""
     print(f"{name} timed out: it runs once more, with seed {SEED}", file=sys.stderr, flush=True)
     again = subprocess.run([sys.executable, sys.argv[0], name], check=False,
                            env={**os.environ, "TEST_SEED": str(SEED), "TEST_IS_RETRY": "1"})

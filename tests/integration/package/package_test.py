@@ -16,7 +16,7 @@ import unittest
 from machine import Machine, NoMachine
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from suite import main  # noqa: E402
+from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PROFILE = pathlib.Path(os.environ["BLIXARD_BIN"]).parents[1].name
@@ -47,6 +47,7 @@ class File(unittest.TestCase):
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         self.assertEqual((said.returncode, said.stdout), (0, ""))
 
+    @full
     def test_is_the_same_when_it_is_made_again(self):
         first = package().read_bytes()
         self.assertEqual(pack().read_bytes(), first)
@@ -124,6 +125,7 @@ class Service(unittest.TestCase):
         asked = ["setpriv", "--reuid=blixard", "--regid=blixard", "--clear-groups", "systemctl", "is-system-running"]
         self.assertRegex(self.run_there(*asked, check=False), "^(running|degraded)$")
 
+    @full
     def test_3_the_service_takes_backups_within_its_restrictions(self):
         self.run_there("install", "-d", "-o", "blixard", "/srv/backups")
         (self.root / "root/secrets").write_text("RESTIC_PASSWORD=of a test\n")
@@ -197,6 +199,7 @@ class Service(unittest.TestCase):
         self.assertFalse((self.root / "var/lib/blixard").exists())
         self.assertFalse((self.root / "etc/blixard").exists())
 
+    @full
     def test_8_a_host_that_powers_off_ends_its_vms_in_good_order(self):
         self.install()
         (self.root / SETTINGS).write_text("id = 1\nbootstrap = true\n")

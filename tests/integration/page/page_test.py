@@ -16,7 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import counting_disk  # noqa: E402
 from browser import BACKSPACE, CONTROL, DOWN, END, ENTER, ESCAPE, Browser  # noqa: E402
-from harness import eventually, main  # noqa: E402
+from harness import eventually, full, main  # noqa: E402
 from scene import VMS, Scene  # noqa: E402
 
 PICTURES = "--pictures" in sys.argv
@@ -252,6 +252,7 @@ class Stories(unittest.TestCase):
         b.sees(r"mail .* dora", ".events")
 
     @unittest.skipUnless(shutil.which("qemu-system-x86_64"), "QEMU is not installed")
+    @full
     def test_an_image_is_uploaded_and_a_backup_is_downloaded_and_restored(self):
         b, nodes = self.b, self.scene.nodes
         disk = self.folder / "counter.raw"
@@ -357,6 +358,7 @@ class Stories(unittest.TestCase):
         b.sees("^Sign in to", "body")
         self.assertNotIn("grafana", b.text())
 
+    @full
     def test_a_thousand_vms_are_searched_and_deleted_and_are_one_line_of_activity(self):
         b = self.b
         self.open("vms")
@@ -381,6 +383,7 @@ class Stories(unittest.TestCase):
         self.open("activity")
         b.sees("1,000 VMs", ".events")
 
+    @full
     def test_without_its_host_or_a_majority_it_says_so_and_recovers_by_itself(self):
         b, nodes = self.b, self.scene.nodes
         self.open("vms")

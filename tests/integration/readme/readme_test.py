@@ -25,7 +25,7 @@ import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from suite import main  # noqa: E402
+from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/dev/apps/blixard"))
@@ -193,6 +193,7 @@ class Run(Case):
         self.assertEqual(self.run_script("kv get no", "kv put never reached")[0], 3, self.said)
         self.assertEqual(self.run_script("kv get never")[0], 3, "the script went on")
 
+    @full
     def test_the_next_run_does_not_wait_for_a_node_that_was_removed(self):
         self.assertEqual(self.run_script("kv put k v", "cluster remove 3")[0], 0, self.said)
         code, out = self.run_script("kv get k", "cluster status")

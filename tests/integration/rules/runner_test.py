@@ -40,6 +40,10 @@ main()
 '''
 PASSES = "def test_passes(self): pass\n"
 SKIPS = "def test_skips(self): self.skipTest('there is no widget')\n"
+STARTS_A_NODE = """def setUp(self):
+    super().setUp()
+    with self.assertRaises(Exited): Node(self.folder, 1, []).start()
+"""
 IS_SLOW_ONCE = "def test_slow(self): eventually('a leader', lambda ok=not is_first_try(): ok, 0)\n"
 
 
@@ -81,7 +85,7 @@ class Runner(unittest.TestCase):
         self.check(PASSES, 0, "5 passed, 0 failed, 0 skipped", CI="true")
 
     def test_a_skip_does_not_hide_a_failure(self):
-        self.check(SKIPS + "def test_fails(self): self.fail()\n", 1, "Failed:\n  one (dev)")
+        self.check(SKIPS + "def test_fails(self): self.fail()\n", 1, "Failed:\n  one (dev)", "there is no widget")
 
     def test_a_skip_is_listed_and_fails_ci_unless_it_is_allowed(self):
         self.check(SKIPS, 0, "one (dev): there is no widget\n      One.test_skips")
@@ -97,7 +101,8 @@ class Runner(unittest.TestCase):
         self.assertEqual(first, second)
 
     def test_a_second_timeout_fails(self):
-        self.check("def test_slow(self): is_first_try(); eventually('a leader', lambda: False, 0)\n", 1)
+        self.check("def test_slow(self): is_first_try(); eventually('a leader', lambda: False, 0)\n", 1,
+                   "Retried after a timeout:\n  one (dev) One.test_slow")
         self.assertEqual(len(self.tries()), 2)
 
     def test_a_wrong_result_is_not_retried(self):
@@ -109,14 +114,15 @@ class Runner(unittest.TestCase):
         self.assertEqual(len(self.tries()), 1)
 
     def test_a_timeout_after_a_crash_or_a_sanitizer_report_is_not_retried(self):
-        starts = ("def setUp(self):\n  super().setUp()\n"
-                  "  with self.assertRaises(Exited): Node(self.folder, 1, []).start()\n")
         for ending in ("kill -SEGV $$", "echo 'ERROR: AddressSanitizer: heap-use-after-free' >&2"):
             with self.subTest(ending):
                 self.write("node", f"#!/bin/sh\n{ending}\n")
                 self.write("tests/integration/tries", "")
-                self.check(starts + IS_SLOW_ONCE, 1, "not within 0 s")
+                self.check(STARTS_A_NODE + IS_SLOW_ONCE, 1, "not within 0 s")
                 self.assertEqual(len(self.tries()), 1)
+
+    def test_a_crash_fails_a_case_that_passes_otherwise(self):
+        self.check(STARTS_A_NODE + PASSES, 1, "node 1 died of SIGSEGV")
 
     def test_a_unit_test_is_not_retried(self):
         self.write("tests/unit/CMakeLists.txt", 'blixard_add_test(unit COMMAND sh -c "! mkdir tried")\n')
@@ -129,6 +135,10 @@ class Runner(unittest.TestCase):
     def test_a_renamed_folder_fails(self):
         (self.root / "tests/actors").rename(self.root / "tests/agents")
         self.check(PASSES, 1, "tests/actors/all", "Failed:\n  the dev build")
+
+    def test_a_test_in_a_folder_of_no_tier_fails(self):
+        self.write("tests/raft/CMakeLists.txt", "blixard_add_test(raft COMMAND true)\n")
+        self.check(PASSES, 1, "raft is in a folder that no tier of scripts/test runs")
 
     def test_a_test_file_that_nothing_declares_fails(self):
         self.write("tests/unit/moved/log_test.cpp", "")

@@ -7,7 +7,7 @@ import subprocess
 
 from backed_up import BackedUp, counting_disk, restic
 from api import Api
-from harness import BIN, Cluster, environment, eventually, is_alive, main, run
+from harness import BIN, Cluster, environment, eventually, full, is_alive, main, run
 
 FLAGS = ("--backend", "qemu", "--network", "off", "--disk", "20G", "--memory", "1G")
 HANGS = b"\xeb\xfe".ljust(510, b"\0") + b"\x55\xaa"  # a boot sector that jumps to itself
@@ -117,6 +117,7 @@ class Restore(BackedUp):
         again.ok("backup", "restore", "--vm", "web")
         is_back(again)
 
+    @full
     def test_a_backup_that_is_of_no_use_fails_its_test_and_no_test_leaves_anything(self):
         node = self.host("only")
         self.create(node, "web", HANGS)

@@ -10,7 +10,7 @@ from backed_up import BackedUp  # finds the library
 import counting_disk
 import disk
 import restic
-from harness import PATIENCE, eventually, is_alive, main, run
+from harness import PATIENCE, eventually, full, is_alive, main, run
 
 
 class Stores(BackedUp):
@@ -67,6 +67,7 @@ class Stores(BackedUp):
             shown.append(json.dumps(cluster.ok(*words.split())))
         self.assertEqual([text for text in shown if restic.PASSPHRASE in text], [])
 
+    @full
     def test_two_clusters_share_a_target_and_each_deletes_its_own(self):
         one, other = self.stopped(), self.stopped()
         self.assertIn("is not there", self.refusal(one, *self.policy(to=self.target / "typo")))
@@ -92,6 +93,7 @@ class Stores(BackedUp):
         self.assertEqual([f for f in (self.target / ours["path"] / "data").rglob("*") if f.is_file()], [])
         self.assertEqual([s["path"] for s in other.ok("backup", "list")["stores"]], [theirs["path"]])
 
+    @full
     def test_a_target_that_is_full_read_only_or_not_mounted_says_so_and_loses_nothing(self):
         self.target = disk.mount(self, "16m")
         cluster = self.stopped()
@@ -116,6 +118,7 @@ class Stores(BackedUp):
             subprocess.run(["umount", self.target], check=True)
         self.assertEqual(self.back_up(cluster)["warning"], "")
 
+    @full
     def test_a_store_that_has_lost_data_or_has_a_flipped_byte_is_left_for_a_new_one(self):
         data = self.random.randbytes(1 << 20)
         cluster = self.stopped(more=data)
@@ -141,6 +144,7 @@ class Stores(BackedUp):
         self.assertEqual(fourth["path"], first + "-3")
         self.assertIn("is damaged", fourth["warning"])
 
+    @full
     def test_an_unchanged_disk_is_not_read_again_unless_its_store_has_lost_track_of_it(self):
         data = self.random.randbytes(1 << 20)
         cluster = self.stopped(more=data)
@@ -161,6 +165,7 @@ class Stores(BackedUp):
         store = self.target / self.back_up(cluster)["path"]
         self.assertEqual(newest(), (False, first))
 
+    @full
     def test_a_run_that_hangs_ends_at_its_time_limit_and_one_whose_vm_is_deleted_does_not(self):
         cluster = self.stopped()
         cluster.ok(*self.policy("--time-limit", "1s"))
@@ -180,6 +185,7 @@ class Stores(BackedUp):
         eventually("it is told", lambda: cluster.ok("event", "list", "--kind", "backup.done")["events"])
         self.assertEqual([good for _, good in self.listed(cluster)], [True])
 
+    @full
     def test_restic_and_its_node_may_be_killed_at_each_step(self):
         cluster = self.stopped()
         cluster.ok(*self.policy("--keep", "1d"))
@@ -212,6 +218,7 @@ class Stores(BackedUp):
         last = self.back_up(cluster)
         self.assertEqual(self.listed(cluster), [(last["taken_ms"], True)])
 
+    @full
     def test_a_run_outlives_the_leader_but_not_the_lease_of_its_node(self):
         cluster = self.start("--node", "2", nodes=3)
         cluster.ok(*self.policy("--cluster-state", "off"))
@@ -233,6 +240,7 @@ class Stores(BackedUp):
         eventually("restic is killed", lambda: not is_alive(pid))
         self.assertEqual([b for b in self.listed(node) if b[1]], [(kept, True)])
 
+    @full
     def test_another_node_takes_over_from_one_that_stands_still_past_its_lease(self):
         cluster = self.start("--node", "2", nodes=3)
         node, other = cluster[1], cluster[0]

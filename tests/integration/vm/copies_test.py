@@ -10,7 +10,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import recording_disk  # noqa: E402
 import writing_guest  # noqa: E402
-from harness import Case, eventually, main, run  # noqa: E402
+from harness import Case, eventually, full, main, run  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 
@@ -84,9 +84,11 @@ class Copies(Case):
         disk = self.disk(cluster, name)["id"]
         return writing_guest.records(cluster.node(node).data / "disks" / disk / "data", upto)
 
+    @full
     def test_a_vm_moves_with_its_disk(self):
         self.moves(copies=2)
 
+    @full
     def test_so_does_one_whose_disk_is_on_one_node(self):
         self.moves(copies=1)
 
@@ -109,6 +111,7 @@ class Copies(Case):
         )
         self.has_copies(cluster, "db", copies)
 
+    @full
     def test_a_node_is_drained_with_its_vms_and_its_copies(self):
         cluster = self.start(4, "db")
         cluster.wait_voters()
@@ -131,6 +134,7 @@ class Copies(Case):
         self.writes(cluster, "db", self.done(cluster, "db"))
         self.assertEqual(writing_guest.last(self.console(cluster, "db"), "failed"), 0)
 
+    @full
     def test_a_disk_outlives_its_vm(self):
         cluster = self.cluster(3, "--backend", "qemu", "--disk", "10G", "--memory", "4G")
         guest = writing_guest.flags(self.folder)
@@ -160,6 +164,7 @@ class Copies(Case):
         cluster.ok("disk", "delete", "data")
         eventually("its files are gone", lambda: not any(f.exists() for f in files))
 
+    @full
     def test_in_a_cluster_made_of_the_host_with_the_older_copy_a_vm_waits_for_the_newer_one(self):
         cluster = self.start(3, "db", is_shut_down=False)
         lost = cluster.ok("cluster", "status")["cluster_id"]

@@ -5,7 +5,7 @@ import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-from harness import Case, Exited, eventually, main  # noqa: E402
+from harness import Case, Exited, eventually, full, main  # noqa: E402
 
 WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
@@ -57,6 +57,7 @@ class Disks(Case):
             )
         eventually("the deleted one's files go", lambda: self.written(host, "deleted") == 0)
 
+    @full
     def test_a_data_directory_that_was_not_mounted_tells_how_its_disks_are_used_again(self):
         cluster = self.cluster(3, "--vcpus", "8")
         host, others = cluster.node(3), [n.address for n in cluster][:2]

@@ -14,7 +14,7 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
-from harness import BIN, Case, environment, eventually, free_port, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, free_port, full, main  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
@@ -92,6 +92,7 @@ class FirstBoot(Case):
         self.boots(cluster, 1)  # of what it has printed there and, before that, on its former host
         self.assertEqual(self.finds(cluster)[0], about, "also on another node")
 
+    @full
     def test_a_guest_prints_on_though_somebody_never_reads(self):
         cluster = self.cluster(1, "--backend", "qemu")
         cluster.ok("vm", "create", "web", "--memory", "160M")

@@ -10,7 +10,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import recording_disk  # noqa: E402
 from disk import fill  # noqa: E402
-from harness import Case, eventually, main, run  # noqa: E402
+from harness import Case, eventually, full, main, run  # noqa: E402
 from power import Power  # noqa: E402
 
 SMALL = ("--image", "records", "--memory", "32M", "--vcpus", "1")
@@ -74,6 +74,7 @@ class Full(Case):
         self.writes_more()
         self.becomes("with both copies", lambda: self.states() == ["sync"] * 2)
 
+    @full
     def test_without_room_for_a_second_copy_it_runs_with_one_and_says_so(self):
         self.start(2, each=(("--disk", "1G"), ("--disk", "16M")))
         self.assertEqual(self.states(), ["sync"])

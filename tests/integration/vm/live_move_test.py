@@ -24,7 +24,7 @@ import guests  # noqa: E402
 import hosts  # noqa: E402
 import lan  # noqa: E402
 import writing_guest  # noqa: E402
-from harness import Case, eventually, is_alive, main, run, start_ticks  # noqa: E402
+from harness import Case, eventually, full, is_alive, main, run, start_ticks  # noqa: E402
 from power import Power  # noqa: E402
 from vm_watch import VmWatch  # noqa: E402
 from writing_guest import Caller  # noqa: E402
@@ -76,7 +76,7 @@ class Moves(Case):
         return eventually("the cluster answers", lambda: self.nodes.ctl("vm", "show", "web")[1].get("result"))
 
     def folder_on(self, number):
-        return self.nodes.node(number).data / "vms" / str(self.id)
+        return self.nodes.node(number).data / "vms" / str(self.vm_id)
 
     def guard_on(self, number):
         """Its state; empty: there is none, or it has not started its QEMU."""
@@ -123,8 +123,8 @@ class Storm(Moves):
         self.nodes.start(3)
         eventually("the cluster moves live", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
         guest = writing_guest.flags(self.folder, {"writer": (ECHO + writing_guest.WRITER).encode()})
-        self.id = self.nodes.ok("vm", "create", "web", "--disk", "1G", "--copies", "3", "--backoff", "1",
-                                "--restarts", "1000", "--publish", f"{PUBLISHED}:7", *guest)["id"]
+        self.vm_id = self.nodes.ok("vm", "create", "web", "--disk", "1G", "--copies", "3", "--backoff", "1",
+                                   "--restarts", "1000", "--publish", f"{PUBLISHED}:7", *guest)["id"]
         self.watch = VmWatch(self.folder)
         self.addCleanup(self.watch.stop)
         self.callers, self.boots, self.hits = [], 0, 0
@@ -143,7 +143,7 @@ class Storm(Moves):
     def is_settled(self, beyond):
         vm = self.vm()
         good = [c["state"] for c in vm["disks"][0]["copies"]] == ["sync"] * 3
-        alone = [node for node, _ in self.watch.alive().get(self.id, [])] == [vm["node"]]
+        alone = [node for node, _ in self.watch.alive().get(self.vm_id, [])] == [vm["node"]]
         return vm["phase"] == "running" and vm["move"] is None and good and alone and max(
             self.done(), default=0) > beyond and vm
 
@@ -234,6 +234,7 @@ class Storm(Moves):
         self.settles(may_have_ended)
         return self.vm()["node"] == target
 
+    @full
     def test_a_guest_under_load_moves_whatever_dies_or_hangs(self):
         def any_fault():
             if self.random.random() < 0.25:
@@ -260,7 +261,7 @@ class Machines(Moves):
     def start(self, *flags):
         self.nodes = self.cluster(2, "--backend", "qemu", "--network", "off", "--memory", "8G")
         eventually("the cluster moves live", lambda: self.nodes.ok("cluster", "status")["level"] >= 2)
-        self.id = self.nodes.ok("vm", "create", "web", *self.guest, *flags)["id"]
+        self.vm_id = self.nodes.ok("vm", "create", "web", *self.guest, *flags)["id"]
         self.is_up()
         source = self.vm()["node"]
         return source, 3 - source

@@ -9,7 +9,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import writing_guest  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import Case, eventually, full, main  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 
@@ -90,6 +90,7 @@ class Plugs(Case):
             lambda: (vm := self.show(cluster))["joining"] == [] and vm["disks_reason"] == "",
         )
 
+    @full
     def test_what_was_written_to_it_is_there_when_its_host_is_gone(self):
         cluster = self.start("--disk", "64M")
         cluster.ok("disk", "create", "data", "--size", "64M")
@@ -102,6 +103,7 @@ class Plugs(Case):
         self.writes(cluster, done)
         self.assertGreaterEqual(self.last(cluster, "found"), done, "acknowledged records are gone")
 
+    @full
     def test_nothing_is_lost_when_its_host_or_daemon_dies_while_it_gets_one(self):
         cluster = self.start("--disk", "64M")
         eventually("two copies", lambda: len(self.show(cluster)["disks"][0]["copies"]) == 2)
@@ -123,6 +125,7 @@ class Plugs(Case):
                 self.says(cluster, "without")
                 eventually("both copies are good", lambda: len(self.good(cluster)) == 2)
 
+    @full
     def test_a_new_disk_hides_no_old_one_that_was_put_back(self):
         cluster = self.start("--disk", "64M")
         eventually(
@@ -149,6 +152,7 @@ class Plugs(Case):
         self.writes(cluster, 5)
         eventually("it has two copies", lambda: len(self.good(cluster)) == 2)
 
+    @full
     def test_a_vm_that_is_stopped_while_it_gets_a_disk_shuts_down(self):
         cluster = self.start("--disk", "64M")
         eventually("two copies", lambda: len(self.show(cluster)["disks"][0]["copies"]) == 2)
@@ -160,6 +164,7 @@ class Plugs(Case):
         self.assertNotIn("was killed", str(self.show(cluster)))
         self.assertEqual(self.disk(cluster)["vm"], "db")
 
+    @full
     def test_a_guest_that_does_not_answer_keeps_its_disk_until_it_does(self):
         cluster = self.start("--disk", "64M", "--copies", "1")
         cluster.ok("disk", "create", "data", "--size", "64M")

@@ -11,7 +11,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import recording_disk  # noqa: E402
-from harness import Case, eventually, main  # noqa: E402
+from harness import Case, eventually, full, main  # noqa: E402
 from power import Power  # noqa: E402
 
 KILLS = int(os.environ.get("KILLS", "4"))
@@ -86,6 +86,7 @@ class Outage(Case):
                 )
         self.assertTrue(self.power.losses or not self.power.is_real or KILLS < 2)
 
+    @full
     def test_of_all_hosts(self):
         for ends in (self.power.cut, self.power.kill):
             self.have_two_copies()

@@ -13,7 +13,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests/integration/lib"))
 import guests  # noqa: E402
-from harness import Case, eventually, is_alive, main, start_ticks  # noqa: E402
+from harness import Case, eventually, full, is_alive, main, start_ticks  # noqa: E402
 
 BOOT_SECONDS = 180  # emulated, on a machine that does other things too
 
@@ -94,6 +94,7 @@ class Qemu(Case):
         texts = [e["text"] for e in cluster.ok("vm", "show", "web")["events"]]
         self.assertTrue(any("killed by signal 9" in t for t in texts), texts)
 
+    @full
     def test_a_guest_that_panics_ends_whatever_arguments_it_was_given(self):
         cluster = self.one_node()
         cluster.ok("vm", "create", "web", "--memory", "192M", "--append", "rdinit=/nope root=/nope")

@@ -14,7 +14,7 @@ import painting_disk  # noqa: E402
 from api import Api, trusting  # noqa: E402
 from browser import CONTROL, ENTER, ESCAPE, Browser  # noqa: E402
 from certificates import Certificates  # noqa: E402
-from harness import Case, Cluster, eventually, main, run  # noqa: E402
+from harness import Case, Cluster, eventually, full, main, run  # noqa: E402
 from painting_disk import BLUE, GREEN, RED, SIZE, key_of  # noqa: E402
 from vnc import Viewer  # noqa: E402
 
@@ -121,6 +121,7 @@ class Screen(Case):
         self.the_page_has_it_through_a_move()
         self.it_goes_with_the_next_start_and_not_before()
 
+    @full
     def test_a_node_takes_so_many_viewers_of_all_its_vms(self):
         full = [f"pc{number}" for number in range(VIEWERS_OF_A_NODE // VIEWERS_MAX)]
         for name in full:

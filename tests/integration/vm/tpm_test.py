@@ -16,7 +16,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "lib"))
 import guests  # noqa: E402
 import small_cd  # noqa: E402
-from harness import Case, eventually, is_alive, main, run  # noqa: E402
+from harness import Case, eventually, full, is_alive, main, run  # noqa: E402
 
 MIB = 1 << 20
 SLOTS = (MIB, MIB + MIB // 2)
@@ -152,6 +152,7 @@ class Tpm(Guests):
         self.nodes.ok("vm", "import", str(self.folder / "twin.xml"), "--files", str(self.folder / "libvirt"))
         self.nodes.ok("vm", "start", "twin")
 
+    @full
     def test_it_keeps_its_last_change_is_in_snapshots_and_is_never_made_anew_unasked(self):
         self.start(1)
         self.add_counter()
@@ -251,6 +252,7 @@ class Windows(Guests):
             self.assertEqual((vm["vcpus"], vm["memory_bytes"]), (2, 4096 * MIB))
             self.assertIn("secboot", str(self.plan("usual")["argv"]))
 
+    @full
     def test_driver_and_clock_of_a_guest_with_an_agent_are_kept_and_the_agent_shuts_it_down(self):
         guest = guests.with_agent()
         self.start(1)

@@ -12,7 +12,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import guests  # noqa: E402
 import lan  # noqa: E402
-from harness import BIN, Case, environment, eventually, fetch, main  # noqa: E402
+from harness import BIN, Case, environment, eventually, fetch, full, main  # noqa: E402
 
 BOOT_SECONDS = 400
 RANDOM = "head -c 16 /dev/urandom | od -An -tx1"
@@ -100,6 +100,7 @@ class Warm(Case):
         told = lambda: json.dumps(self.node.ok("event", "list", "--vm", "base"))  # noqa: E731
         eventually(told, lambda: "the guest reset itself" in told())
 
+    @full
     def test_a_copy_on_a_bridge_asks_for_an_address_of_its_own(self):
         source, copy = "00:50:56:00:00:01", "00:50:56:00:00:02"
         lan.gives(self, {source: lan.PREFIX + "91", copy: lan.PREFIX + "92"})
@@ -111,6 +112,7 @@ class Warm(Case):
         for host, page in (("91", "blixard guest\n"), ("92", "copy\n")):
             self.assertEqual(fetch(lan.PREFIX + host, "/"), (200, page))
 
+    @full
     def test_copies_of_one_memory(self):
         qemu = self.folder / "qemu"
         qemu.write_text(QEMU)

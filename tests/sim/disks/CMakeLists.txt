@@ -4,9 +4,9 @@ add_executable(blixard-disks-sim ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
 target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
 blixard_link_hot_first(blixard-disks-sim blixard_copies blixard_messages blixard_proto)
 
-blixard_sim_test(disks_sim_smoke 40 400 blixard-disks-sim)
-blixard_sim_test(disks_sim_verify 10 100 blixard-disks-sim --verify)
-blixard_sim_test(disks_sim_moves 10 100 blixard-disks-sim --moves)
+blixard_sim_test(disks_sim_smoke 20 400 blixard-disks-sim)
+blixard_sim_test(disks_sim_verify 5 100 blixard-disks-sim --verify)
+blixard_sim_test(disks_sim_moves 5 100 blixard-disks-sim --moves)
 
 if(BLIXARD_PROFILE STREQUAL release)
   blixard_with_planted_bugs(planted_disks_sim blixard_disks_sim)
