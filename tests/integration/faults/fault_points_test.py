@@ -123,7 +123,8 @@ class FaultPoints(Case):
 
     def test_a_node_one_of_whose_actors_dies_ends_and_names_it(self):
         cluster = self.cluster(1)
-        node = self.arm(cluster[0], "apply.before=throw@60") and cluster[0]
+        node = self.arm(cluster[0], "apply.before=throw@60")
+        node.is_meant_to_crash = True
         cluster.wait_ready()
         while node.is_running():
             node.ctl("kv", "put", "k", "v", timeout=2)

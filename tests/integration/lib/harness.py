@@ -127,6 +127,12 @@ def computes(pid):
     return True
 
 
+def failure(command, code, answer):
+    """Returns the exception for a command that had to succeed."""
+    kind = Timeout if answer.get("error", {}).get("code") == "timeout" else AssertionError
+    return kind(f"{command}: exit {code}, {answer}")
+
+
 class Exited(AssertionError):
     """A node ended instead of saying that it is ready."""
 
@@ -153,6 +159,7 @@ class Node:
         self.process, self.events, self.ready = None, None, None
         self.client_env = {}  # of the commands that ask it
         self.program = BIN
+        self.is_meant_to_crash = False
         self.former = []  # its earlier processes
 
     def command(self, *more):
@@ -271,7 +278,7 @@ class Node:
         """The result of a command that must succeed."""
         code, answer = self.ctl(*words, timeout=timeout)
         if code != 0 or answer["op"] != "ok":
-            raise AssertionError(f"node {self.number}: {shlex.join(words)}: exit {code}, {answer}")
+            raise failure(f"node {self.number}: {shlex.join(words)}", code, answer)
         return answer["result"]
 
     def is_ready(self):
@@ -347,7 +354,7 @@ class Cluster:
     def ok(self, *words, timeout=None):
         code, answer = self.ctl(*words, timeout=timeout)
         if code != 0 or answer["op"] != "ok":
-            raise AssertionError(f"{shlex.join(words)}: exit {code}, {answer}")
+            raise failure(shlex.join(words), code, answer)
         return answer["result"]
 
     def leader(self):
@@ -428,7 +435,7 @@ class Case(unittest.TestCase):
         return len(self._result.failures) + len(self._result.errors)
 
     def _end_all(self):
-        crashes = {node: crash for node in Node.made if (crash := node.crash())}
+        crashes = {node: crash for node in Node.made if not node.is_meant_to_crash and (crash := node.crash())}
         Node.made = [node for node in Node.made if node not in crashes]
         self.may_retry = not crashes
         if crashes or self._bad() > self._bad_before:
