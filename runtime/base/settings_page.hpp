@@ -1,5 +1,5 @@
-// The page apps/SETTINGS.md, made of the table of settings, so that it cannot say anything else.
-// `blixard texts settings` prints it; a test compares it with the file in the tree.
+// The page apps/manual/reference/settings.md, made of the table of settings, so that it cannot say
+// anything else. `blixard texts settings` prints it; a test compares it with the file in the tree.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// Drains: a node is emptied, and may get its VMs back (apps/DRAINS.md).
+// Drains: a node is emptied, and may get its VMs back (apps/manual/how-to/maintenance.md).
 //
 //   node drain           `draining`    all VMs leave, and copies of disks
 //   its host shuts down  `evacuating`  VMs leave that can do so live; copies stay

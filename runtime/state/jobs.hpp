@@ -1,4 +1,4 @@
-// Jobs: VMs that go by themselves (apps/JOBS.md).
+// Jobs: VMs that go by themselves (apps/manual/how-to/jobs.md).
 //
 //   --ttl             the leader says that its time is up ─┐
 //   --on-exit delete  its node says that it has ended ─────┴─► as `vm delete --now`

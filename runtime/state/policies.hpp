@@ -1,4 +1,4 @@
-// Policies: what the cluster does to VMs by the clock. apps/BACKUPS.md is the manual.
+// Policies: what the cluster does to VMs by the clock. apps/manual/how-to/backups.md is the manual.
 //
 //   leader's clock ── PolicyDue ──► policy: a date has come
 //   leader ── PolicySweep, again and again ──► each VM that it takes: started, stopped, or its

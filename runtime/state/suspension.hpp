@@ -1,4 +1,5 @@
-// Suspended VMs: a stopped VM whose node keeps its memory in a file (apps/SUSPEND.md).
+// Suspended VMs: a stopped VM whose node keeps its memory in a file
+// (apps/manual/how-to/suspend.md).
 //
 //              vm suspend, or its host shuts down            vm resume, or its host is back
 //   running ─────────► SAVING ─────────► SAVED ─────────► LOADING ─────────► running

@@ -1,4 +1,4 @@
-// The cluster's part in a VM's TPM, and in a guest that is Windows (apps/WINDOWS.md).
+// The cluster's part in a VM's TPM, and in a guest that is Windows (apps/manual/how-to/windows.md).
 //
 // It remembers what one run has to tell the next, on whichever node: that a disk holds a TPM, that
 // the system on a disk has the virtio driver, how the clock is set. What is said of a disk is said

@@ -1,4 +1,4 @@
-// The exit code and the last output of a job (apps/JOBS.md). Pure.
+// The exit code and the last output of a job (apps/manual/how-to/jobs.md). Pure.
 //
 // A process has an exit code. A guest has none: it says one by a line on its serial console before
 // it powers off, or has 0. One that crashes, or is killed, has none.

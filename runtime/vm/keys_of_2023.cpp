@@ -1,6 +1,6 @@
 // The certificates are Microsoft Corporation's, who publishes them for makers of firmware. These
-// are the copies in Debian's package python3-virt-firmware 26.9-1. apps/FIRMWARE.md has their
-// fingerprints, and a test compares them.
+// are the copies in Debian's package python3-virt-firmware 26.9-1. apps/manual/how-to/firmware.md
+// has their fingerprints, and a test compares them.
 #include "runtime/vm/keys_of_2023.hpp"
 
 #include "runtime/base/base64.hpp"

@@ -1,4 +1,4 @@
-// A guest that comes with its memory (apps/MOVES.md).
+// A guest that comes with its memory (apps/manual/how-to/migration.md).
 //
 //   offer ─► a guard whose QEMU waits ─► its processor is the same ─► the stream ─► handed over ─►
 //   goes on

@@ -1,4 +1,5 @@
-// A guest that leaves with its memory (apps/MOVES.md): everything before its guard takes over.
+// A guest that leaves with its memory (apps/manual/how-to/migration.md): everything before its
+// guard takes over.
 //
 //   the cluster names a try ─► nothing else is under way ─► QEMU says what the machine is
 //     ─► the other node has one like it waiting ─► the guard gets the stream (guard_move.hpp)

@@ -1,4 +1,4 @@
-// The machine of a guest that is Windows (apps/WINDOWS.md). Pure.
+// The machine of a guest that is Windows (apps/manual/how-to/windows.md). Pure.
 //
 // Windows has no drivers for virtio, and boots from a virtio disk only after it has met one. So its
 // own disk is SATA, with an empty virtio disk beside it, the probe. Once the guest has used that

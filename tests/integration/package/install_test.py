@@ -51,7 +51,7 @@ class GitAddress(unittest.TestCase):
         clone, prefix = folder / "clone", folder / "prefix"
         anybodys = folder / "gitconfig"  # the checkout may belong to another user
         anybodys.write_text("[safe]\ndirectory = *\n")
-        # As apps/README.md has it, with the compiler and the folder of scripts/build: ccache tells others apart.
+        # As apps/manual/how-to/install.md has it, with the compiler and the folder of scripts/build: ccache tells others apart.
         build = clone / "build/release"
         for words in (["git", "clone", "--quiet", "--depth=1", f"file://{ROOT}", clone],
                       ["cmake", "-S", clone, "-B", build, "-G", "Ninja", "-DCMAKE_CXX_COMPILER=g++"],

@@ -5,7 +5,7 @@ loopback, their data in a temporary folder), the client's commands against it wo
 nodes of "one node per machine" with folders and ports of the test's own. A session's output is
 compared with the README's, but for numbers.
 
-`readme_test.py --picture` draws the README's session anew into apps/session.svg.
+`readme_test.py --picture` draws the README's session anew into apps/manual/tutorial/session.svg.
 """
 import contextlib
 import html
@@ -29,14 +29,14 @@ from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/dev/apps/blixard"))
-PAGES = ("README.md", "apps/README.md", "runtime/net/README.md")
+PAGES = ("README.md", "apps/manual/how-to/install.md", "runtime/net/README.md")
 README = "\n".join((ROOT / page).read_text() for page in PAGES)
 # Nodes do not try KVM: where it does not work, as in many virtual machines, that takes 5 s at each start.
 ENVIRONMENT = {**os.environ, "BLIXARD_ACCEL": "tcg", "NO_COLOR": "1",
                "BLIXARD_RUN_PROFILE": pathlib.Path(BIN).parents[1].name}
 SECONDS = 600  # for anything: scripts build what is not there yet
 PROMPT = re.compile(r"(blixard n\d \w+ t\d+> |\$ )")
-PICTURE = ROOT / "apps/session.svg"
+PICTURE = ROOT / "apps/manual/tutorial/session.svg"
 
 
 def blocks(language):

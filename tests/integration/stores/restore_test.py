@@ -100,7 +100,7 @@ class Restore(BackedUp):
         self.assertNotIn(restic.PASSPHRASE, other.log())
         other.end()
 
-        # The cluster itself, as apps/BACKUPS.md has it.
+        # The cluster itself, as apps/manual/how-to/backups.md has it.
         data = str(self.folder / "again" / "node1")
         code, _, err = run("restore", *self.source[:3], str(wrong), "--data-dir", data)
         self.assertEqual((code, "the passphrase does not open" in err), (1, True), err)

@@ -521,9 +521,10 @@ TEST(config, every_setting_stands_in_the_help_and_has_its_three_names) {
 }
 
 TEST(config, the_page_of_all_settings_is_as_the_program_has_them) {
-  std::ifstream in(BLIXARD_SOURCES "/apps/SETTINGS.md");
+  std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/settings.md");
   const std::string page{std::istreambuf_iterator<char>(in), {}};
-  EXPECT_EQ(page, settings_page()) << "`blixard texts settings > apps/SETTINGS.md` makes it anew";
+  EXPECT_EQ(page, settings_page())
+      << "`blixard texts settings > apps/manual/reference/settings.md` makes it anew";
   for (const auto& s : setting_table()) {
     EXPECT_NE(page.find("| `--" + std::string(s.name)), std::string::npos) << s.name;
     EXPECT_NE(page.find("`" + variable_of(s) + "`"), std::string::npos) << s.name;

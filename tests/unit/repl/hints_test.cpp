@@ -1,7 +1,8 @@
 // A hint that names a command names one that can be typed as it stands: all texts of the program
 // are looked at, `vm list` in backquotes as well as 'vm list' in single ones, and read by the
 // grammar itself. What a text gets while the program runs ("`vm show " + name + "`") counts as a
-// word. The documents are held to the same, and apps/TROUBLE.md to the program's own words.
+// word. The documents are held to the same, and apps/manual/how-to/troubleshooting.md to the
+// program's own words.
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
@@ -227,7 +228,7 @@ std::string program_texts() {
 /// The page names a symptom as **`words of the program`**; N, NAME and FILE stand for what they
 /// get.
 TEST(documents, say_of_troubles_what_the_program_says) {
-  const auto page = text_of_file(BLIXARD_SOURCES "/apps/TROUBLE.md");
+  const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
   const auto said = program_texts();
   const std::regex symptom{R"(\*\*`([^`]+)`\*\*)"};
   const std::regex filled_in{R"((node )?\bN\b( s\b| ms\b| MiB\b)?|\bNAME\b|\bFILE\b|\.\.\.)"};
@@ -243,7 +244,7 @@ TEST(documents, say_of_troubles_what_the_program_says) {
 }
 
 TEST(documents, say_of_each_alert_what_to_do) {
-  const auto page = text_of_file(BLIXARD_SOURCES "/apps/TROUBLE.md");
+  const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
   const auto rules = text_of_file(BLIXARD_SOURCES "/metrics/alerts/rules.yml");
   const std::regex alert{R"(- alert: (\w+))"};
   for (std::sregex_iterator it{rules.begin(), rules.end(), alert}, end; it != end; ++it)
