@@ -24,12 +24,12 @@
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
 #include "messages/ids.hpp"
-#include "runtime/consensus/electorate.hpp"
-#include "runtime/consensus/envelopes.hpp"
-#include "runtime/copies/decision.hpp"
-#include "runtime/disks/resting_copies.hpp"
-#include "runtime/state/lease_table.hpp"
-#include "runtime/storage/error.hpp"
+#include "runtime/consensus/member/envelopes.hpp"
+#include "runtime/consensus/member/voter_set.hpp"
+#include "runtime/consensus/storage/error.hpp"
+#include "runtime/disks/io/detached_replicator.hpp"
+#include "runtime/disks/replication/decision.hpp"
+#include "runtime/state/core/lease_table.hpp"
 
 namespace blixard::pb {
 class Answer;
@@ -233,7 +233,7 @@ struct places_wanted {
   std::vector<place_vm> vms;
   inventory_ptr inventory;
 };
-/// May one host fail (reserve_watch.hpp).
+/// May one host fail (failover_reserve.hpp).
 struct reserve_question;
 struct reserve_wanted {
   std::shared_ptr<reserve_question> question;
@@ -293,7 +293,7 @@ struct image_command {
 
 // ---------------------------------------------------------------- liveness
 
-/// Whoever gets to it notes the time (vital.hpp).
+/// Whoever gets to it notes the time (watchdog.hpp).
 struct heartbeat {
   std::atomic<std::uint64_t>* last_ns;  // net::monotonic_ns; outlives the actor
 };

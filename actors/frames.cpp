@@ -1,6 +1,6 @@
 #include "actors/frames.hpp"
 
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "metrics/instruments.hpp"
 
 namespace blixard::actors {

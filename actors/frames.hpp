@@ -4,7 +4,7 @@
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
 #include "messages/proto.hpp"
-#include "runtime/base/unix_time.hpp"
+#include "runtime/base/os/unix_time.hpp"
 
 namespace blixard::pb {
 class Command;

@@ -26,7 +26,7 @@
 
 #include "actors/post.hpp"
 #include "messages/check.hpp"
-#include "runtime/net/loop.hpp"
+#include "runtime/net/io/loop.hpp"
 
 namespace blixard::actors {
 

@@ -1,7 +1,8 @@
 // How the actors of one node find each other, and what they share without messages.
 //
-// Both structs belong to the node (apps/node.cpp) and outlive every actor. `links` is filled before
-// the first message is sent and emptied after the last actor ended; in between it is only read.
+// Both structs belong to the node (apps/node/node.cpp) and outlive every actor. `links` is filled
+// before the first message is sent and emptied after the last actor ended; in between it is only
+// read.
 #pragma once
 
 #include <atomic>
@@ -12,11 +13,11 @@
 #include "actors/interfaces.hpp"
 #include "messages/ids.hpp"
 #include "messages/limits.hpp"
-#include "runtime/base/published.hpp"
-#include "runtime/base/replaced.hpp"
-#include "runtime/net/address.hpp"
-#include "runtime/raft/types.hpp"
-#include "runtime/storage/data_room.hpp"
+#include "runtime/base/os/atomic_value.hpp"
+#include "runtime/base/os/status_page.hpp"
+#include "runtime/consensus/raft/types.hpp"
+#include "runtime/consensus/storage/free_space.hpp"
+#include "runtime/net/io/address.hpp"
 
 namespace blixard::backups {
 class service;
@@ -113,7 +114,7 @@ struct shared_facts {
   std::atomic<std::uint64_t> registered_disk{0};
   /// Until when this node may run VMs (CLOCK_BOOTTIME); 0: it has no lease. Writer: vm.
   std::atomic<std::uint64_t> lease_ends_ns{0};
-  /// The cluster's level (runtime/state/level.hpp). Writer: node-state.
+  /// The cluster's level (runtime/state/core/level.hpp). Writer: node-state.
   std::atomic<std::uint32_t> level{0};
   /// There is a guest for VMs that name nothing to boot. Writer: vm.
   std::atomic<bool> has_guest{true};

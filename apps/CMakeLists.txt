@@ -1,17 +1,18 @@
-# The programs. blixard_cli holds what needs no node.
-blixard_library(cli HOT histogram.cpp load.cpp
-  SOURCES args.cpp bench_kv.cpp complete.cpp ctl.cpp login.cpp repl.cpp script.cpp texts.cpp way_in.cpp
+# The programs. blixard_cli_programs holds what needs no node.
+blixard_library(cli_programs HOT histogram.cpp load.cpp
+  SOURCES cli/*.cpp
   LINK blixard_api blixard_client blixard_shell blixard_base blixard_proto)
-target_compile_definitions(blixard_cli PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}" BLIXARD_PROFILE="${BLIXARD_PROFILE}")
-target_link_libraries(blixard_cli PRIVATE nlohmann_json::nlohmann_json)
+target_compile_definitions(blixard_cli_programs PUBLIC BLIXARD_VERSION="${PROJECT_VERSION}" BLIXARD_PROFILE="${BLIXARD_PROFILE}")
+target_link_libraries(blixard_cli_programs PRIVATE nlohmann_json::nlohmann_json)
 
 add_subdirectory(page)
 
 set(BLIXARD_UNIT_BYTES 130000)  # CAF's templates are slow to compile
 blixard_library(node
-  LINK blixard_cli blixard_actors blixard_storage blixard_vm blixard_network blixard_page blixard_proto)
+  LINK blixard_cli_programs blixard_actors blixard_storage blixard_vm blixard_network blixard_page blixard_proto)
 add_executable(blixard ${BLIXARD_EMPTY_SOURCE})  # main() is in blixard_node
-set(hot actors raft consensus net routing storage state cache client cli copies disks guard metrics base messages proto)
+set(hot actors raft consensus net routing storage state cache client cli_programs replication disks guard metrics base
+  messages proto)
 list(TRANSFORM hot PREPEND blixard_)
 blixard_link_hot_first(blixard ${hot})
 target_link_libraries(blixard PRIVATE blixard_node)

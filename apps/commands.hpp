@@ -2,7 +2,7 @@
 // code of the process.
 #pragma once
 
-#include "apps/args.hpp"
+#include "apps/cli/args.hpp"
 
 namespace blixard::apps {
 

@@ -10,16 +10,16 @@
 #include <string>
 
 #include "apps/commands.hpp"
-#include "apps/node.hpp"
-#include "apps/node_check.hpp"
+#include "apps/node/node.hpp"
+#include "apps/node/node_check.hpp"
 #include "apps/version.hpp"
-#include "runtime/base/config.hpp"
-#include "runtime/base/suggest.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/guard/guard.hpp"
-#include "runtime/repl/commands.hpp"
-#include "runtime/repl/format.hpp"
-#include "runtime/storage/wal_command.hpp"
+#include "runtime/base/config/config.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/suggest.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/consensus/storage/wal_command.hpp"
+#include "runtime/guard/process/guard.hpp"
 
 namespace blixard::apps {
 namespace {

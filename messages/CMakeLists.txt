@@ -1,5 +1,5 @@
-file(GLOB protos RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *.proto)
-set(generated ${CMAKE_BINARY_DIR}/generated/messages)
+file(GLOB protos RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS schema/*.proto)
+set(generated ${CMAKE_BINARY_DIR}/generated/messages/schema)
 set(headers)
 set(sources)
 foreach(proto IN LISTS protos)
@@ -12,8 +12,8 @@ foreach(proto IN LISTS protos)
   if(NOT stem STREQUAL cluster)
     list(APPEND sources ${generated}/${stem}.pb.cc)
     # Each generated file has these two names to itself.
-    string(APPEND unit "#include <messages/${stem}.pb.h>\n#define schemas schemas_${stem}\n"
-      "#define file_default_instances instances_${stem}\n#include <messages/${stem}.pb.cc>\n"
+    string(APPEND unit "#include <messages/schema/${stem}.pb.h>\n#define schemas schemas_${stem}\n"
+      "#define file_default_instances instances_${stem}\n#include <messages/schema/${stem}.pb.cc>\n"
       "#undef schemas\n#undef file_default_instances\n")
   endif()
 endforeach()

@@ -40,8 +40,8 @@ struct hard_state {
   blixard::term term;
   node_id vote;
   log_index commit;
-  /// Of a disk that is an older copy of itself (runtime/raft/core_copies.cpp): it votes for logs
-  /// that end in this term or a later one. 0: an original, or whole again.
+  /// Of a disk that is an older copy of itself (runtime/consensus/raft/core_restored_disk.cpp): it
+  /// votes for logs that end in this term or a later one. 0: an original, or whole again.
   blixard::term floor{};
 
   friend bool operator==(const hard_state&, const hard_state&) = default;

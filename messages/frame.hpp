@@ -25,7 +25,7 @@ inline constexpr std::uint32_t frame_magic = 0x31584C42;  // "BLX1"
 inline constexpr std::uint8_t protocol_version = 1;
 inline constexpr std::size_t frame_header_bytes = 32;
 
-/// Strict-priority classes of the router (runtime/routing/README.md); lower is more urgent.
+/// Strict-priority classes of the router (runtime/net/routing/README.md); lower is more urgent.
 enum class priority : std::uint8_t { critical = 0, high = 1, normal = 2, low = 3 };
 inline constexpr std::size_t priority_count = 4;
 
@@ -65,8 +65,8 @@ enum class frame_kind : std::uint8_t {
   return false;
 }
 
-/// Flag: the body is compressed (runtime/net/packing.hpp). Only between transports that have told
-/// each other in their hellos; whoever handles a frame never sees it.
+/// Flag: the body is compressed (runtime/net/io/compression.hpp). Only between transports that have
+/// told each other in their hellos; whoever handles a frame never sees it.
 inline constexpr std::uint8_t frame_packed = 1;
 
 /// The fixed part of a frame. Host representation; see `encode` / `decode` for the layout.

@@ -5,7 +5,7 @@
 #include <charconv>
 #include <utility>
 
-#include "runtime/raft/codec.hpp"
+#include "runtime/consensus/raft/codec.hpp"
 
 namespace blixard::raft::lab {
 namespace {

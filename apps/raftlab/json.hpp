@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "runtime/raft/types.hpp"
+#include "runtime/consensus/raft/types.hpp"
 
 namespace blixard::raft::lab {
 

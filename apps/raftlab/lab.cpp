@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "messages/check.hpp"
-#include "runtime/base/nesting.hpp"
+#include "runtime/base/text/json_depth.hpp"
 
 namespace blixard::raft::lab {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "apps/raftlab/json.hpp"
-#include "runtime/raft/core.hpp"
+#include "runtime/consensus/raft/core.hpp"
 
 namespace blixard::raft::lab {
 

@@ -5,8 +5,8 @@
 #include <map>
 
 #include "apps/raftlab/lab.hpp"
-#include "runtime/raft/confchange.hpp"
-#include "runtime/raft/quorum.hpp"
+#include "runtime/consensus/raft/confchange.hpp"
+#include "runtime/consensus/raft/quorum.hpp"
 
 namespace blixard::raft::lab {
 namespace {

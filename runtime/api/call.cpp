@@ -5,13 +5,13 @@
 #include <utility>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/api/answers.hpp"
-#include "runtime/api/kept_answers.hpp"
-#include "runtime/base/units.hpp"
-#include "runtime/repl/build_parts.hpp"
-#include "runtime/repl/procedure.hpp"
-#include "runtime/repl/screen.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/api/idempotency.hpp"
+#include "runtime/api/responses.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::api {
 namespace {

@@ -14,8 +14,8 @@
 #include "runtime/api/exchange.hpp"
 #include "runtime/api/http_file.hpp"
 #include "runtime/api/routes.hpp"
-#include "runtime/repl/node_names.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/cli/core/node_names.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::api {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "runtime/net/address.hpp"
+#include "runtime/net/io/address.hpp"
 
 namespace blixard::api {
 namespace {

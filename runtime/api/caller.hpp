@@ -1,8 +1,8 @@
 // What a request shows of who sends it, and whether a browser may have been tricked into it.
 //
-// Nothing is judged here that the door judges (actors/door.hpp): a token goes on as its hash, as
-// that of a native client does. The cookie is the token's word, so that every node knows it without
-// a table of sessions. Pure.
+// Nothing is judged here that the door judges (actors/routing/authenticator.hpp): a token goes on
+// as its hash, as that of a native client does. The cookie is the token's word, so that every node
+// knows it without a table of sessions. Pure.
 #pragma once
 
 #include <optional>
@@ -12,8 +12,8 @@
 
 #include "messages/errc.hpp"
 #include "messages/http.hpp"
-#include "runtime/net/tls_identity.hpp"
-#include "runtime/net/word.hpp"
+#include "runtime/net/tls/tls_identity.hpp"
+#include "runtime/net/tls/token.hpp"
 
 namespace blixard::api {
 

@@ -6,11 +6,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "runtime/api/answers.hpp"
+#include "runtime/api/responses.hpp"
 #include "runtime/api/websocket.hpp"
-#include "runtime/base/durations.hpp"
-#include "runtime/base/units.hpp"
-#include "runtime/base/unix_time.hpp"
+#include "runtime/base/os/durations.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/units.hpp"
 
 namespace blixard::api {
 namespace {

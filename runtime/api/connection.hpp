@@ -23,8 +23,8 @@
 #include "runtime/api/limits.hpp"
 #include "runtime/api/node_port.hpp"
 #include "runtime/api/service.hpp"
-#include "runtime/net/byte_stream.hpp"
-#include "runtime/net/tls_stream.hpp"
+#include "runtime/net/io/byte_stream.hpp"
+#include "runtime/net/tls/tls_stream.hpp"
 
 namespace blixard::api {
 

@@ -5,12 +5,12 @@
 #include <optional>
 #include <utility>
 
-#include "messages/cluster.pb.h"
-#include "runtime/api/answers.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/api/responses.hpp"
 #include "runtime/api/websocket.hpp"
-#include "runtime/repl/build.hpp"
-#include "runtime/shell/console.hpp"
-#include "runtime/shell/console_link.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/shell/console.hpp"
+#include "runtime/cli/shell/console_link.hpp"
 
 namespace blixard::api {
 namespace {

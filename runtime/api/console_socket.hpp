@@ -1,13 +1,13 @@
 // `vm console` over a WebSocket. The link to the VM is that of the command line
-// (runtime/shell/console_link.hpp): it asks for the next piece when the client has taken the one
-// before, so a client that never reads costs one piece.
+// (runtime/cli/shell/console_link.hpp): it asks for the next piece when the client has taken the
+// one before, so a client that never reads costs one piece.
 #pragma once
 
 #include <memory>
 
 #include "runtime/api/exchange.hpp"
-#include "runtime/repl/commands.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::api {
 

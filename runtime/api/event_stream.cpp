@@ -4,11 +4,11 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
-#include "runtime/api/answers.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "runtime/api/call.hpp"
-#include "runtime/repl/build_parts.hpp"
+#include "runtime/api/responses.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
 
 namespace blixard::api {
 namespace {

@@ -11,8 +11,8 @@
 #include <optional>
 
 #include "runtime/api/exchange.hpp"
-#include "runtime/repl/commands.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::api {
 

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "messages/http.hpp"
-#include "runtime/repl/task.hpp"
+#include "runtime/cli/core/task.hpp"
 
 namespace blixard::api {
 

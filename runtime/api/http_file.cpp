@@ -4,7 +4,7 @@
 #include <sstream>
 #include <utility>
 
-#include "runtime/api/answers.hpp"
+#include "runtime/api/responses.hpp"
 
 namespace blixard::api {
 namespace {

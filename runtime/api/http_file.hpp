@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "runtime/api/exchange.hpp"
-#include "runtime/repl/file_stream.hpp"
+#include "runtime/cli/core/file_stream.hpp"
 
 namespace blixard::api {
 

@@ -14,9 +14,9 @@
 #include <memory>
 #include <optional>
 
-#include "runtime/net/loop.hpp"
-#include "runtime/net/transport.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/client/port.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/transport/transport.hpp"
 
 namespace blixard::api {
 

@@ -6,7 +6,7 @@
 #include "messages/errc.hpp"
 #include "runtime/api/result_schemas.hpp"
 #include "runtime/api/routes.hpp"
-#include "runtime/repl/screen.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
 
 namespace blixard::api {
 namespace {

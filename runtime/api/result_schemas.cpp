@@ -5,8 +5,8 @@
 #include <memory>
 
 #include "messages/check.hpp"
-#include "messages/cluster.pb.h"
-#include "runtime/repl/format.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/cli/core/format.hpp"
 
 namespace blixard::api {
 namespace {

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "runtime/repl/commands.hpp"
+#include "runtime/cli/core/commands.hpp"
 
 namespace blixard::api {
 

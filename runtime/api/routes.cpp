@@ -6,12 +6,12 @@
 
 #include "messages/check.hpp"
 #include "messages/http.hpp"
-#include "runtime/base/nesting.hpp"
-#include "runtime/base/suggest.hpp"
-#include "runtime/base/utf8.hpp"
-#include "runtime/repl/build_parts.hpp"
-#include "runtime/repl/screen.hpp"
-#include "runtime/repl/task.hpp"
+#include "runtime/base/text/json_depth.hpp"
+#include "runtime/base/text/suggest.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/task.hpp"
 
 namespace blixard::api {
 namespace {

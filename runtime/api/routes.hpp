@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "messages/errc.hpp"
-#include "runtime/repl/commands.hpp"
+#include "runtime/cli/core/commands.hpp"
 
 namespace blixard::api {
 

@@ -5,10 +5,10 @@
 #include <string_view>
 #include <utility>
 
-#include "runtime/api/answers.hpp"
+#include "runtime/api/responses.hpp"
 #include "runtime/api/websocket.hpp"
-#include "runtime/base/utf8.hpp"
-#include "runtime/shell/screen_link.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/shell/screen_link.hpp"
 
 namespace blixard::api {
 namespace {

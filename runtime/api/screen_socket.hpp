@@ -1,13 +1,13 @@
 // A VM's screen over a WebSocket: binary frames are the bytes of VNC, as noVNC speaks it. The link
-// to the VM is that of the command line (runtime/shell/screen_link.hpp): a client that never reads
-// costs one piece.
+// to the VM is that of the command line (runtime/cli/shell/screen_link.hpp): a client that never
+// reads costs one piece.
 #pragma once
 
 #include <memory>
 
-#include "messages/screens.pb.h"
+#include "messages/schema/screens.pb.h"
 #include "runtime/api/exchange.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::api {
 

@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "runtime/api/connection.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/net/socket.hpp"
-#include "runtime/net/tls_credentials.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::api {
 

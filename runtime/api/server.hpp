@@ -14,8 +14,8 @@
 #include "messages/ids.hpp"
 #include "runtime/api/certificate.hpp"
 #include "runtime/api/limits.hpp"
-#include "runtime/api/page.hpp"
-#include "runtime/net/address.hpp"
+#include "runtime/api/web_ui.hpp"
+#include "runtime/net/io/address.hpp"
 
 namespace blixard::net {
 class loop;

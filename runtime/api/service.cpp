@@ -3,20 +3,20 @@
 #include <initializer_list>
 #include <utility>
 
-#include "runtime/api/answers.hpp"
 #include "runtime/api/call.hpp"
 #include "runtime/api/caller.hpp"
 #include "runtime/api/console_socket.hpp"
 #include "runtime/api/event_stream.hpp"
 #include "runtime/api/openapi.hpp"
+#include "runtime/api/responses.hpp"
 #include "runtime/api/screen_socket.hpp"
 #include "runtime/api/transfers.hpp"
 #include "runtime/api/websocket.hpp"
-#include "runtime/base/hex.hpp"
-#include "runtime/base/sha256.hpp"
-#include "runtime/base/units.hpp"
-#include "runtime/repl/procedure.hpp"
-#include "runtime/repl/screen.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/procedure.hpp"
 
 namespace blixard::api {
 namespace {

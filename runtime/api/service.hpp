@@ -15,11 +15,11 @@
 
 #include "messages/http.hpp"
 #include "runtime/api/exchange.hpp"
-#include "runtime/api/kept_answers.hpp"
-#include "runtime/api/page.hpp"
+#include "runtime/api/idempotency.hpp"
 #include "runtime/api/routes.hpp"
-#include "runtime/net/tls_identity.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/api/web_ui.hpp"
+#include "runtime/client/port.hpp"
+#include "runtime/net/tls/tls_identity.hpp"
 
 namespace blixard::api {
 

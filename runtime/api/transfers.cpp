@@ -4,16 +4,16 @@
 #include <string>
 #include <utility>
 
-#include "messages/cluster.pb.h"
-#include "runtime/api/answers.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "runtime/api/http_file.hpp"
-#include "runtime/base/entropy.hpp"
-#include "runtime/repl/access.hpp"
-#include "runtime/repl/build.hpp"
-#include "runtime/repl/build_parts.hpp"
-#include "runtime/repl/image.hpp"
-#include "runtime/repl/node_job.hpp"
-#include "runtime/repl/upload.hpp"
+#include "runtime/api/responses.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/data/image.hpp"
+#include "runtime/cli/commands/data/upload.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
 
 namespace blixard::api {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "runtime/api/exchange.hpp"
 #include "runtime/api/routes.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::api {
 

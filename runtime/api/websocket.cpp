@@ -4,7 +4,7 @@
 
 #include <array>
 
-#include "runtime/base/base64.hpp"
+#include "runtime/base/text/base64.hpp"
 
 namespace blixard::api::websocket {
 namespace {

@@ -8,10 +8,10 @@
 #include <deque>
 
 #include "messages/check.hpp"
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
-#include "runtime/base/clocks.hpp"
-#include "runtime/base/durations.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/durations.hpp"
 #include "runtime/client/client_lane.hpp"
 
 namespace blixard::client {

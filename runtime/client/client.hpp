@@ -37,8 +37,8 @@
 #include <vector>
 
 #include "messages/limits.hpp"
-#include "runtime/base/endpoint.hpp"
-#include "runtime/repl/port.hpp"
+#include "runtime/base/text/endpoint.hpp"
+#include "runtime/client/port.hpp"
 
 namespace blixard::net {
 class tls_credentials;

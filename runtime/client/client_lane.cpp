@@ -13,11 +13,11 @@
 #include <optional>
 
 #include "messages/check.hpp"
-#include "messages/cluster.pb.h"
 #include "messages/limits.hpp"
-#include "runtime/base/clocks.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/net/tls_credentials.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::client {
 namespace {

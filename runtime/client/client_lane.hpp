@@ -20,9 +20,9 @@
 
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
-#include "runtime/base/endpoint.hpp"
+#include "runtime/base/text/endpoint.hpp"
 #include "runtime/client/client.hpp"
-#include "runtime/net/tls_stream.hpp"
+#include "runtime/net/tls/tls_stream.hpp"
 
 namespace blixard::client {
 

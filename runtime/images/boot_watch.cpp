@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "messages/restores.hpp"
-#include "runtime/vm/host.hpp"
-#include "runtime/words/reasons.hpp"
+#include "messages/domain/restores.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/vm/host/host.hpp"
 
 namespace blixard::images {
 

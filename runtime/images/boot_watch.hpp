@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 
 namespace blixard::images {
 

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/base/units.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/images/files.hpp"
 
 namespace blixard::images {

@@ -7,7 +7,7 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
-#include "messages/images.pb.h"
+#include "messages/schema/images.pb.h"
 
 namespace blixard::images {
 

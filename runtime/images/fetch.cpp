@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <map>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "messages/unique_fd.hpp"
-#include "runtime/base/system.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/client/client.hpp"
-#include "runtime/images/piece.hpp"
+#include "runtime/images/chunk.hpp"
 
 namespace blixard::images {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "messages/ids.hpp"
-#include "runtime/base/endpoint.hpp"
+#include "runtime/base/text/endpoint.hpp"
 #include "runtime/images/files.hpp"
 
 namespace blixard::net {

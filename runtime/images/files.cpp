@@ -15,10 +15,10 @@
 #include <sstream>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/base/names.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/base/units.hpp"
-#include "runtime/base/unix_time.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
 
 namespace blixard::images {
 namespace {

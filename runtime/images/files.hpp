@@ -28,8 +28,8 @@
 
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
-#include "runtime/base/hex.hpp"
-#include "runtime/base/sha256.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/sha256.hpp"
 
 namespace blixard::images {
 

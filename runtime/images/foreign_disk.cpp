@@ -7,10 +7,10 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "runtime/base/system.hpp"
+#include "runtime/base/os/system.hpp"
 #include "runtime/images/program.hpp"
+#include "runtime/imports/allowed_files.hpp"
 #include "runtime/imports/disk_format.hpp"
-#include "runtime/imports/shelf.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::images {

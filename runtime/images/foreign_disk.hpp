@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "messages/imports.pb.h"
+#include "messages/schema/imports.pb.h"
 #include "runtime/images/files.hpp"
 
 namespace blixard::images {

@@ -10,18 +10,18 @@
 #include <mutex>
 #include <utility>
 
-#include "messages/firmware.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/guard/tpm_slots.hpp"
+#include "messages/domain/firmware.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/tpm_slots.hpp"
 #include "runtime/images/foreign_disk.hpp"
 #include "runtime/images/jobs.hpp"
+#include "runtime/imports/allowed_files.hpp"
 #include "runtime/imports/description.hpp"
 #include "runtime/imports/disk_format.hpp"
 #include "runtime/imports/efi_loader.hpp"
-#include "runtime/imports/shelf.hpp"
 #include "runtime/imports/swtpm_state.hpp"
-#include "runtime/vm/firmware.hpp"
-#include "runtime/vm/uefi_variables.hpp"
+#include "runtime/vm/qemu/firmware.hpp"
+#include "runtime/vm/qemu/uefi_variables.hpp"
 
 namespace blixard::images {
 namespace {

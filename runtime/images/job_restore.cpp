@@ -5,8 +5,9 @@
 //                                                                   verdict
 //
 // Whatever cannot work is said before the first disk is fetched. Nothing in a store is trusted: the
-// manifest only describes a VM, which the state judges like any other (runtime/state/restores.hpp),
-// and the disks are examined like any image. Until that entry there are only temporary files.
+// manifest only describes a VM, which the state judges like any other
+// (runtime/state/rules/data/restores.hpp), and the disks are examined like any image. Until that
+// entry there are only temporary files.
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,18 +20,18 @@
 #include <utility>
 #include <vector>
 
-#include "messages/restores.hpp"
+#include "messages/domain/restores.hpp"
 #include "messages/uuid.hpp"
-#include "runtime/backups/catalog.hpp"
-#include "runtime/backups/store.hpp"
-#include "runtime/base/entropy.hpp"
-#include "runtime/base/names.hpp"
-#include "runtime/base/units.hpp"
+#include "runtime/backups/archive/restore_plan.hpp"
+#include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/store.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/describe/restores.hpp"
+#include "runtime/describe/text.hpp"
 #include "runtime/images/boot_watch.hpp"
 #include "runtime/images/jobs.hpp"
-#include "runtime/repl/returning.hpp"
-#include "runtime/words/restores.hpp"
-#include "runtime/words/text.hpp"
 
 namespace blixard::images {
 namespace {

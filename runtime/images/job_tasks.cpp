@@ -12,7 +12,7 @@
 #include <chrono>
 #include <utility>
 
-#include "runtime/base/names.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/images/jobs.hpp"
 
 namespace blixard::images {

@@ -12,16 +12,16 @@
 #include <future>
 #include <optional>
 
+#include "messages/domain/vm_suspension.hpp"
 #include "messages/unique_fd.hpp"
-#include "messages/vm_suspension.hpp"
-#include "runtime/base/names.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/guard/files.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/describe/text.hpp"
+#include "runtime/guard/shared/files.hpp"
 #include "runtime/images/cd.hpp"
 #include "runtime/images/program.hpp"
-#include "runtime/vm/at_rest.hpp"
-#include "runtime/vm/firmware.hpp"
-#include "runtime/words/text.hpp"
+#include "runtime/vm/host/snapshot_readiness.hpp"
+#include "runtime/vm/qemu/firmware.hpp"
 
 namespace blixard::images {
 namespace {

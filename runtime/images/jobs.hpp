@@ -17,11 +17,11 @@
 #include <thread>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/images/examine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/images/detect_format.hpp"
 #include "runtime/images/files.hpp"
 #include "runtime/images/task_board.hpp"
-#include "runtime/vm/snapshot.hpp"
+#include "runtime/vm/host/snapshot.hpp"
 
 namespace blixard::images {
 

@@ -1,6 +1,6 @@
 #include "runtime/images/program.hpp"
 
-#include "runtime/base/process.hpp"
+#include "runtime/base/os/process.hpp"
 
 namespace blixard::images {
 

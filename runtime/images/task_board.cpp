@@ -1,6 +1,6 @@
 #include "runtime/images/task_board.hpp"
 
-#include "runtime/base/entropy.hpp"
+#include "runtime/base/os/entropy.hpp"
 
 namespace blixard::images {
 

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <utility>
 
-#include "runtime/images/own_tasks.hpp"
+#include "runtime/images/local_tasks.hpp"
 
 namespace blixard::images {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "runtime/base/machine_ids.hpp"
+#include "runtime/base/text/machine_ids.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::imports {

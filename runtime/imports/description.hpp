@@ -1,5 +1,5 @@
 // What another hypervisor has written about a VM, in one form for all of them. Pure: files are only
-// named here, and whether they may be opened is decided in shelf.hpp.
+// named here, and whether they may be opened is decided in allowed_files.hpp.
 //
 // Nothing is dropped in silence: what has no field here becomes a remark, and what somebody has to
 // see to first a problem.

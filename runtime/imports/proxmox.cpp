@@ -7,8 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "runtime/base/names.hpp"
-#include "runtime/base/units.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
 #include "runtime/imports/description.hpp"
 #include "runtime/imports/text.hpp"
 

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <utility>
 
-#include "runtime/base/hex.hpp"
-#include "runtime/base/names.hpp"
-#include "runtime/base/sha256.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
 #include "runtime/imports/disk_format.hpp"
 #include "runtime/imports/swtpm_state.hpp"
 #include "runtime/imports/text.hpp"

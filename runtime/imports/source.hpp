@@ -11,12 +11,12 @@
 #include <vector>
 
 #include "messages/errc.hpp"
+#include "runtime/imports/allowed_files.hpp"
 #include "runtime/imports/description.hpp"
-#include "runtime/imports/shelf.hpp"
 
 namespace blixard::imports {
 
-/// These three as messages/imports.proto has them.
+/// These three as messages/schema/imports.proto has them.
 struct layer {
   stretch file;
   std::string format;
@@ -41,7 +41,7 @@ struct source {
   std::optional<source_disk> tpm;
 };
 
-/// `folders`: where else files may be (shelf.hpp). Errors: there is not even a description.
+/// `folders`: where else files may be (allowed_files.hpp). Errors: there is not even a description.
 [[nodiscard]] tl::expected<source, error> open_source(const std::string& path,
                                                       const std::vector<std::string>& folders);
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "runtime/base/hex.hpp"
-#include "runtime/base/units.hpp"
-#include "runtime/base/utf8.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
 
 namespace blixard::imports {
 namespace {

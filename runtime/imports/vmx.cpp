@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "runtime/base/names.hpp"
+#include "runtime/base/text/names.hpp"
 #include "runtime/imports/description.hpp"
 #include "runtime/imports/text.hpp"
 

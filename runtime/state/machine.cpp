@@ -1,27 +1,27 @@
 // The state machine's front: one entry in, one answer out. See machine.hpp.
-#include "runtime/state/machine.hpp"
+#include "runtime/state/tables/machine.hpp"
 
 #include <algorithm>
 #include <array>
 #include <type_traits>
 
 #include "messages/byte_limits.hpp"
-#include "messages/cluster.pb.h"
-#include "runtime/base/heap.hpp"
-#include "runtime/base/planted_rights.hpp"
-#include "runtime/state/condition.hpp"
-#include "runtime/state/event_record.hpp"
-#include "runtime/state/host_view.hpp"
-#include "runtime/state/level.hpp"
-#include "runtime/state/node_names.hpp"
-#include "runtime/state/pieces.hpp"
-#include "runtime/state/policies.hpp"
-#include "runtime/state/reach.hpp"
-#include "runtime/state/reasons.hpp"
-#include "runtime/state/tables.hpp"
-#include "runtime/state/tasks.hpp"
-#include "runtime/state/text.hpp"
-#include "runtime/words/shown.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/os/heap.hpp"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/state/core/condition.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/event_record.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/tables/host_view.hpp"
+#include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
 
@@ -34,7 +34,7 @@ namespace {
 
 // The latest time that a command may carry, in the year 287396: sums of such times do not overflow.
 constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
-// The heap is put in order once in so many entries (base/heap.hpp): a snapshot's thread frees
+// The heap is put in order once in so many entries (os/heap.hpp): a snapshot's thread frees
 // little in between.
 constexpr std::uint64_t entries_per_order = 16;
 

@@ -17,12 +17,12 @@
 #include <utility>
 
 #include "messages/check.hpp"
-#include "messages/cluster.pb.h"
 #include "messages/guest_limits.hpp"
-#include "runtime/base/clocks.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/guard/console.hpp"
-#include "runtime/vm/screen_budget.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/vm/guest/screen_budget.hpp"
 #include "runtime/vm/vm_entry.hpp"
 
 namespace blixard::vm {

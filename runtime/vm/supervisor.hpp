@@ -26,14 +26,14 @@
 #include "messages/errc.hpp"
 #include "messages/ids.hpp"
 #include "messages/limits.hpp"
-#include "messages/reasons.pb.h"
-#include "runtime/copies/entries.hpp"
-#include "runtime/guard/console.hpp"
-#include "runtime/guard/lease.hpp"
-#include "runtime/guard/record.hpp"
-#include "runtime/vm/disks.hpp"
-#include "runtime/vm/host.hpp"
-#include "runtime/vm/snapshot.hpp"
+#include "messages/schema/reasons.pb.h"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/guard/shared/lease.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/disks.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/host/snapshot.hpp"
 
 namespace blixard::pb {
 class Vm;

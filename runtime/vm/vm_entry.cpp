@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "messages/cluster.pb.h"
-#include "runtime/vm/last_run.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/vm/host/last_run.hpp"
 
 namespace blixard::vm {
 

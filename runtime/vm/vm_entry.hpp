@@ -1,6 +1,6 @@
 // One VM of this node as the supervisor holds it.
 //
-// Its lifecycle decides (pure), its parts carry out: each sees to one thing (part.hpp). This class
+// Its lifecycle decides (pure), its parts carry out: each sees to one thing (hook.hpp). This class
 // turns what happens into inputs of both, and gives the lifecycle's actions to who can do them. It
 // never waits. Used by the supervisor's thread alone.
 #pragma once
@@ -12,26 +12,26 @@
 #include <string>
 #include <vector>
 
-#include "runtime/vm/part_agent.hpp"
-#include "runtime/vm/part_arrival.hpp"
-#include "runtime/vm/part_departure.hpp"
-#include "runtime/vm/part_devices.hpp"
-#include "runtime/vm/part_disks.hpp"
-#include "runtime/vm/part_figures.hpp"
-#include "runtime/vm/part_guard.hpp"
-#include "runtime/vm/part_guest.hpp"
-#include "runtime/vm/part_health.hpp"
-#include "runtime/vm/part_job.hpp"
-#include "runtime/vm/part_nat_ports.hpp"
-#include "runtime/vm/part_qemu.hpp"
-#include "runtime/vm/part_reports.hpp"
-#include "runtime/vm/part_screen.hpp"
-#include "runtime/vm/part_size.hpp"
-#include "runtime/vm/part_snapshots.hpp"
-#include "runtime/vm/part_start.hpp"
-#include "runtime/vm/part_suspension.hpp"
-#include "runtime/vm/part_windows.hpp"
+#include "runtime/vm/hooks/agent_hook.hpp"
+#include "runtime/vm/hooks/devices_hook.hpp"
+#include "runtime/vm/hooks/disks_hook.hpp"
+#include "runtime/vm/hooks/guard_hook.hpp"
+#include "runtime/vm/hooks/guest_hook.hpp"
+#include "runtime/vm/hooks/health_hook.hpp"
+#include "runtime/vm/hooks/job_hook.hpp"
+#include "runtime/vm/hooks/nat_ports_hook.hpp"
+#include "runtime/vm/hooks/qemu_hook.hpp"
+#include "runtime/vm/hooks/resize_hook.hpp"
+#include "runtime/vm/hooks/screen_hook.hpp"
+#include "runtime/vm/hooks/snapshots_hook.hpp"
+#include "runtime/vm/hooks/stats_hook.hpp"
+#include "runtime/vm/hooks/suspension_hook.hpp"
+#include "runtime/vm/hooks/windows_hook.hpp"
+#include "runtime/vm/migration/migration_source_hook.hpp"
+#include "runtime/vm/migration/migration_target_hook.hpp"
 #include "runtime/vm/vm_clock.hpp"
+#include "runtime/vm/vm_reports.hpp"
+#include "runtime/vm/vm_start.hpp"
 
 namespace blixard::vm {
 

@@ -55,13 +55,19 @@ function(blixard_units result name bytes_max)
   set(${result} ${units} PARENT_SCOPE)
 endfunction()
 
-# blixard_claim(RESULT pattern...): the files of this folder that match and that no target has claimed yet.
-# A pattern that matches nothing is an error.
+# blixard_claim(RESULT pattern...): returns the matching files that no target has claimed yet. It searches this directory
+# and those subdirectories that have no CMakeLists.txt. A pattern that matches nothing is an error.
 function(blixard_claim result)
   get_property(claimed GLOBAL PROPERTY blixard_claimed)
+  file(GLOB nested CONFIGURE_DEPENDS */CMakeLists.txt)
+  foreach(list IN LISTS nested)
+    cmake_path(GET list PARENT_PATH directory)
+    file(GLOB_RECURSE others ${directory}/*)
+    list(APPEND claimed ${others})
+  endforeach()
   set(files)
   foreach(pattern IN LISTS ARGN)
-    file(GLOB found CONFIGURE_DEPENDS ${pattern})
+    file(GLOB_RECURSE found CONFIGURE_DEPENDS ${pattern})
     list(REMOVE_ITEM found ${claimed} ${files})
     if(NOT found)
       message(FATAL_ERROR "${CMAKE_CURRENT_SOURCE_DIR} has no ${pattern}")
@@ -98,7 +104,7 @@ function(blixard_precompile name)
     ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/fresh-header ${CMAKE_CXX_COMPILER_LAUNCHER})
   target_precompile_headers(${name} PRIVATE <algorithm> <array> <atomic> <charconv> <chrono> <deque> <filesystem>
     <fstream> <functional> <map> <memory> <mutex> <optional> <set> <span> <sstream> <string> <thread> <unordered_map>
-    <variant> <vector> <nlohmann/json.hpp> <tl/expected.hpp> <messages/cluster.pb.h> ${arg_HEADERS})
+    <variant> <vector> <nlohmann/json.hpp> <tl/expected.hpp> <messages/schema/cluster.pb.h> ${arg_HEADERS})
 endfunction()
 
 # blixard_use_precompiled(TARGET [NAME]). With a precompiled header g++ 12 forgets where <string> has turned off three

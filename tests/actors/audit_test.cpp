@@ -1,13 +1,13 @@
 // Notes for the audit: which reads leave one, how often, and that they are bounded.
-#include "actors/audit.hpp"
+#include "actors/routing/audit.hpp"
 
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
 
 namespace blixard::actors {
 namespace {

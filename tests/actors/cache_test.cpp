@@ -1,11 +1,11 @@
 // Claims about the cache actor: who gets which decision, and that one plan serves all who wait.
-#include "actors/cache.hpp"
+#include "actors/cache/cache.hpp"
 
 #include <gtest/gtest.h>
 
-#include "actors/planner.hpp"
-#include "runtime/state/machine.hpp"
-#include "runtime/state/survey.hpp"
+#include "actors/node_state/planner.hpp"
+#include "runtime/state/rules/cluster/survey.hpp"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {

@@ -4,8 +4,8 @@
 
 #include <thread>
 
-#include "actors/bridge.hpp"
-#include "actors/router.hpp"
+#include "actors/routing/bridge.hpp"
+#include "actors/routing/router.hpp"
 #include "tests/actors/over_sockets.hpp"
 
 namespace blixard::actors::test {

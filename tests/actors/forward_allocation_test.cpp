@@ -12,9 +12,9 @@
 #include <atomic>
 #include <thread>
 
-#include "actors/bridge.hpp"
-#include "actors/router.hpp"
-#include "runtime/net/write_batch.hpp"
+#include "actors/routing/bridge.hpp"
+#include "actors/routing/router.hpp"
+#include "runtime/net/io/write_batch.hpp"
 #include "tests/actors/over_sockets.hpp"
 #include "tests/bench/allocations.hpp"
 

@@ -1,5 +1,5 @@
 // Claims about the node-state actor: when a read is evaluated, and when it waits.
-#include "actors/node_state.hpp"
+#include "actors/node_state/node_state.hpp"
 
 #include <gtest/gtest.h>
 

@@ -10,9 +10,9 @@
 #include <thread>
 
 #include "actors/hosted.hpp"
-#include "runtime/net/handshake.hpp"
-#include "runtime/net/socket.hpp"
-#include "runtime/net/transport.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/transport/handshake.hpp"
+#include "runtime/net/transport/transport.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {

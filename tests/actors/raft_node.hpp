@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "actors/raft.hpp"
+#include "actors/raft/raft.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {

@@ -1,5 +1,5 @@
 // Claims about the router: where a frame goes, and what becomes of it when it cannot go there.
-#include "actors/router.hpp"
+#include "actors/routing/router.hpp"
 
 #include <gtest/gtest.h>
 

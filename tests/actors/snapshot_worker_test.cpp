@@ -1,6 +1,6 @@
 // Claims about the threads that encode snapshots. They are real threads: a test waits until one has
 // ended, or has sent what it has.
-#include "actors/snapshot_worker.hpp"
+#include "actors/node_state/snapshot_worker.hpp"
 
 #include "tests/actors/stubs.hpp"
 

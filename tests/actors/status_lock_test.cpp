@@ -9,11 +9,11 @@
 #include <mutex>
 #include <thread>
 
-#include "actors/bridge.hpp"
-#include "actors/cache.hpp"
-#include "actors/node_state.hpp"
-#include "actors/raft.hpp"
-#include "actors/router.hpp"
+#include "actors/cache/cache.hpp"
+#include "actors/node_state/node_state.hpp"
+#include "actors/raft/raft.hpp"
+#include "actors/routing/bridge.hpp"
+#include "actors/routing/router.hpp"
 #include "tests/actors/over_sockets.hpp"
 #include "tests/bench/locks.hpp"
 

@@ -10,7 +10,7 @@
 
 #include "actors/frames.hpp"
 #include "actors/links.hpp"
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "metrics/registry.hpp"
 
 namespace blixard::actors::test {

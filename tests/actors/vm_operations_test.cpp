@@ -1,5 +1,5 @@
 // Claims about which operation on a VM took how long.
-#include "actors/vm_operations.hpp"
+#include "actors/host/vm_operations.hpp"
 
 #include <gtest/gtest.h>
 

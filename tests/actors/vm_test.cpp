@@ -1,5 +1,5 @@
 // Claims about the VM actor: what it reports, how often, and when it may ask for a lease.
-#include "actors/vm.hpp"
+#include "actors/host/vm.hpp"
 
 #include <gtest/gtest.h>
 #include <poll.h>
@@ -8,8 +8,8 @@
 #include <fstream>
 
 #include "messages/uuid.hpp"
-#include "runtime/base/system.hpp"
-#include "runtime/guard/record.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {

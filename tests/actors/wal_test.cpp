@@ -1,10 +1,10 @@
 // Claims about the WAL actor, on a simulated disk.
-#include "actors/wal.hpp"
+#include "actors/raft/wal.hpp"
 
 #include <gtest/gtest.h>
 
-#include "runtime/net/loop.hpp"
-#include "runtime/storage/sim_disk.hpp"
+#include "runtime/consensus/storage/sim_disk.hpp"
+#include "runtime/net/io/loop.hpp"
 #include "tests/actors/stubs.hpp"
 
 namespace blixard::actors::test {

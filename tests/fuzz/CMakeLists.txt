@@ -46,29 +46,29 @@ function(blixard_fuzz name)
     -rss_limit_mb=2048 -verbosity=0 -artifact_prefix=${name}-)
 endfunction()
 
-set(raft runtime/raft/codec.cpp runtime/raft/confchange.cpp runtime/raft/wire.cpp)
-set(core runtime/raft/core*.cpp runtime/raft/log.cpp runtime/raft/tracker.cpp)
+set(raft runtime/consensus/raft/codec.cpp runtime/consensus/raft/confchange.cpp runtime/consensus/raft/wire.cpp)
+set(core runtime/consensus/raft/core*.cpp runtime/consensus/raft/log.cpp runtime/consensus/raft/tracker.cpp)
 # All of it, as the library has it together.
 get_target_property(state blixard_state SOURCES)
 
-blixard_fuzz(frames DECODER messages/frame.cpp runtime/net/frame_reader.cpp LINK blixard_net RUNS 5000)
-blixard_fuzz(hello DECODER runtime/net/handshake.cpp LINK blixard_net RUNS 8000)
-blixard_fuzz(nbd DECODER runtime/disks/nbd.cpp LINK blixard_disks RUNS 3000)
+blixard_fuzz(frames DECODER messages/frame.cpp runtime/net/io/frame_reader.cpp LINK blixard_net RUNS 5000)
+blixard_fuzz(hello DECODER runtime/net/transport/handshake.cpp LINK blixard_net RUNS 8000)
+blixard_fuzz(nbd DECODER runtime/disks/io/nbd.cpp LINK blixard_disks RUNS 3000)
 blixard_fuzz(raft_message DECODER ${raft} LINK blixard_raft blixard_proto RUNS 8000)
 blixard_fuzz(command ALONE ${state} LINK blixard_state RUNS 300)
-blixard_fuzz(state_snapshot DECODER runtime/state/snapshot.cpp runtime/state/inventory.cpp
-  runtime/state/sessions.cpp LINK blixard_state RUNS 3000)
-blixard_fuzz(wal DECODER runtime/storage/format.cpp runtime/storage/log_reader.cpp
-  runtime/storage/store.cpp LINK blixard_storage RUNS 800)
-blixard_fuzz(meta DECODER runtime/storage/meta.cpp LINK blixard_storage RUNS 5000)
-blixard_fuzz(snapshot_file DECODER runtime/storage/snapshots.cpp LINK blixard_storage RUNS 4000)
-blixard_fuzz(command_line DECODER runtime/repl/build.cpp runtime/repl/complete.cpp
-  runtime/repl/parse.cpp runtime/repl/words.cpp LINK blixard_repl RUNS 4000)
-blixard_fuzz(json_lines DECODER runtime/shell/jsonl.cpp runtime/repl/task.cpp runtime/repl/parse.cpp
+blixard_fuzz(state_snapshot DECODER runtime/state/tables/snapshot.cpp runtime/state/core/inventory.cpp
+  runtime/state/tables/sessions.cpp LINK blixard_state RUNS 3000)
+blixard_fuzz(wal DECODER runtime/consensus/storage/format.cpp runtime/consensus/storage/log_reader.cpp
+  runtime/consensus/storage/store.cpp LINK blixard_storage RUNS 800)
+blixard_fuzz(meta DECODER runtime/consensus/storage/meta.cpp LINK blixard_storage RUNS 5000)
+blixard_fuzz(snapshot_file DECODER runtime/consensus/storage/snapshots.cpp LINK blixard_storage RUNS 4000)
+blixard_fuzz(command_line DECODER runtime/cli/core/build.cpp runtime/cli/core/complete.cpp
+  runtime/cli/core/parse.cpp runtime/cli/core/words.cpp LINK blixard_cli RUNS 4000)
+blixard_fuzz(json_lines DECODER runtime/cli/shell/jsonl.cpp runtime/cli/core/task.cpp runtime/cli/core/parse.cpp
   LINK blixard_shell nlohmann_json::nlohmann_json RUNS 300)
-blixard_fuzz(config DECODER runtime/base/config.cpp runtime/base/flags.cpp
-  runtime/base/settings.cpp LINK blixard_base tomlplusplus RUNS 1000)
-blixard_fuzz(units DECODER runtime/base/endpoint.cpp runtime/base/fault.cpp runtime/base/units.cpp
+blixard_fuzz(config DECODER runtime/base/config/config.cpp runtime/base/config/flags.cpp
+  runtime/base/config/settings.cpp LINK blixard_base tomlplusplus RUNS 1000)
+blixard_fuzz(units DECODER runtime/base/text/endpoint.cpp runtime/base/faults/fault.cpp runtime/base/text/units.cpp
   LINK blixard_base RUNS 20000)
 blixard_fuzz(http DECODER messages/http.cpp LINK blixard_messages RUNS 20000)
 blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/api/websocket.cpp
@@ -76,11 +76,11 @@ blixard_fuzz(api DECODER runtime/api/routes.cpp runtime/api/caller.cpp runtime/a
 blixard_fuzz(descriptor DECODER runtime/imports/description.cpp runtime/imports/libvirt.cpp runtime/imports/ovf.cpp
   runtime/imports/proxmox.cpp runtime/imports/text.cpp runtime/imports/vmx.cpp runtime/imports/xml.cpp
   runtime/imports/disk_format.cpp runtime/imports/efi_loader.cpp runtime/imports/tar.cpp LINK blixard_imports RUNS 2000)
-blixard_fuzz(qmp DECODER runtime/guard/qmp.cpp LINK blixard_guard RUNS 3000)
-blixard_fuzz(dhcp DECODER runtime/network/dhcp.cpp LINK blixard_network RUNS 20000)
-blixard_fuzz(dhcp6 DECODER runtime/network/dhcp6.cpp LINK blixard_network RUNS 20000)
-blixard_fuzz(dns DECODER runtime/network/dns.cpp LINK blixard_network RUNS 20000)
-blixard_fuzz(vm_record DECODER runtime/guard/record.cpp LINK blixard_guard RUNS 5000)
+blixard_fuzz(qmp DECODER runtime/guard/shared/qmp.cpp LINK blixard_guard RUNS 3000)
+blixard_fuzz(dhcp DECODER runtime/network/services/dhcp.cpp LINK blixard_network RUNS 20000)
+blixard_fuzz(dhcp6 DECODER runtime/network/services/dhcp6.cpp LINK blixard_network RUNS 20000)
+blixard_fuzz(dns DECODER runtime/network/services/dns.cpp LINK blixard_network RUNS 20000)
+blixard_fuzz(vm_record DECODER runtime/guard/shared/record.cpp LINK blixard_guard RUNS 5000)
 blixard_fuzz(raftlab DECODER apps/raftlab/json.cpp apps/raftlab/lab.cpp apps/raftlab/lab_unit.cpp
   ${core} ${raft} LINK blixard_raftlab RUNS 500)
 if(fuzzable)

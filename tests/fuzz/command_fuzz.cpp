@@ -3,9 +3,9 @@
 // nothing.
 #include <google/protobuf/stubs/logging.h>
 
-#include "messages/cluster.pb.h"
-#include "runtime/state/command_view.hpp"
-#include "runtime/state/machine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/command_view.hpp"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/fuzz/fuzz.hpp"
 #include "tests/unit/state/random_log.hpp"
 

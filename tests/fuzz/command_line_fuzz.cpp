@@ -1,6 +1,6 @@
 // What a person types: words and commands; any word can be quoted; what completes is text.
-#include "runtime/repl/build.hpp"
-#include "runtime/repl/commands.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/commands.hpp"
 #include "tests/fuzz/fuzz.hpp"
 
 namespace blixard::fuzz {

@@ -1,6 +1,6 @@
 // A node's settings from a file and from arguments of any content: a mistake has an exit code of
 // the table and a message, and what is accepted is within its limits.
-#include "runtime/base/config.hpp"
+#include "runtime/base/config/config.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

@@ -1,5 +1,5 @@
 // What `vm import` reads of other hypervisors: descriptors, archives, the headers of disks, FAT.
-#include "runtime/base/utf8.hpp"
+#include "runtime/base/text/utf8.hpp"
 #include "runtime/imports/description.hpp"
 #include "runtime/imports/disk_format.hpp"
 #include "runtime/imports/efi_loader.hpp"

@@ -1,6 +1,6 @@
 // What a guest asks by DHCPv6: whatever it says, it hears of its own address or of none, in options
 // that are whole.
-#include "runtime/network/dhcp6.hpp"
+#include "runtime/network/services/dhcp6.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

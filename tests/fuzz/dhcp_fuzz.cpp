@@ -1,6 +1,6 @@
 // What a guest asks by DHCP: whatever it says, it gets its own address or none, and nobody else
 // gets an answer.
-#include "runtime/network/dhcp.hpp"
+#include "runtime/network/services/dhcp.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

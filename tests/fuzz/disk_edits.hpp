@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "messages/limits.hpp"
-#include "runtime/storage/sim_disk.hpp"
+#include "runtime/consensus/storage/sim_disk.hpp"
 #include "tests/fuzz/fuzz.hpp"
 
 namespace blixard::fuzz {

@@ -1,5 +1,5 @@
 // What a guest asks by DNS: a question that was understood comes back whole in its answer.
-#include "runtime/network/dns.hpp"
+#include "runtime/network/services/dns.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

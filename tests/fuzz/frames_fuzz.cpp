@@ -1,6 +1,6 @@
 // Frames off a stream: however the bytes are cut into reads, the same frames come out, and written
 // again they are the bytes that came in.
-#include "runtime/net/frame_reader.hpp"
+#include "runtime/net/io/frame_reader.hpp"
 
 #include <algorithm>
 #include <cstring>

@@ -1,6 +1,6 @@
 // The first frame of a stranger: what is accepted says the same after a round trip, and can be
 // judged.
-#include "runtime/net/handshake.hpp"
+#include "runtime/net/transport/handshake.hpp"
 
 #include <google/protobuf/stubs/logging.h>
 

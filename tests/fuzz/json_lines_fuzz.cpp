@@ -1,6 +1,6 @@
 // JSON lines and plain ones, cut anywhere: every answer is one JSON object, and when the input has
 // ended and the node has answered, nothing is left open.
-#include "runtime/shell/jsonl.hpp"
+#include "runtime/cli/shell/jsonl.hpp"
 
 #include <deque>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,6 @@
 // Term and vote on a disk that rots: what is read is the newest that was written, or something is
 // said to be damaged.
-#include "runtime/storage/meta.hpp"
+#include "runtime/consensus/storage/meta.hpp"
 #include "tests/fuzz/disk_edits.hpp"
 
 namespace blixard::fuzz {

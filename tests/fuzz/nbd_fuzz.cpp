@@ -1,6 +1,6 @@
 // A disk's socket with anything on its other end: requests lie within the disk and come whole, and
 // they are the same however the stream was cut.
-#include "runtime/disks/nbd.hpp"
+#include "runtime/disks/io/nbd.hpp"
 
 #include <sys/socket.h>
 

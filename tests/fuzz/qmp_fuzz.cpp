@@ -1,5 +1,5 @@
 // What QEMU says, cut anywhere: the same messages come out as of the whole, whatever it is.
-#include "runtime/guard/qmp.hpp"
+#include "runtime/guard/shared/qmp.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

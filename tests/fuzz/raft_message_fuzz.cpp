@@ -1,8 +1,8 @@
 // Raft messages, entries, configurations and their changes off the wire: what the hand-written
 // decoder accepts, Protobuf accepts too, and it is the same after a round trip.
-#include "messages/raft.pb.h"
-#include "runtime/raft/codec.hpp"
-#include "runtime/raft/confchange.hpp"
+#include "messages/schema/raft.pb.h"
+#include "runtime/consensus/raft/codec.hpp"
+#include "runtime/consensus/raft/confchange.hpp"
 #include "tests/fuzz/fuzz.hpp"
 
 namespace blixard::fuzz {

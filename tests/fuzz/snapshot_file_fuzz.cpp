@@ -1,6 +1,6 @@
 // A snapshot file on a disk that rots is what was written, or is refused; so is a file of any
 // content.
-#include "runtime/storage/snapshots.hpp"
+#include "runtime/consensus/storage/snapshots.hpp"
 #include "tests/fuzz/disk_edits.hpp"
 
 namespace blixard::fuzz {

@@ -2,8 +2,8 @@
 // loaded gives a snapshot that says the same.
 #include <google/protobuf/stubs/logging.h>
 
-#include "messages/cluster.pb.h"
-#include "runtime/state/machine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/fuzz/fuzz.hpp"
 #include "tests/unit/state/random_log.hpp"
 

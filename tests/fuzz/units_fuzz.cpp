@@ -1,9 +1,9 @@
 // Sizes, durations, numbers, addresses and fault points as people write them: what is accepted
 // reads back from how it is shown.
-#include "runtime/base/units.hpp"
+#include "runtime/base/text/units.hpp"
 
-#include "runtime/base/endpoint.hpp"
-#include "runtime/base/fault.hpp"
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/text/endpoint.hpp"
 #include "tests/fuzz/fuzz.hpp"
 
 namespace blixard::fuzz {

@@ -1,5 +1,5 @@
 // A VM's records on disk and the guard's words: what is accepted is the same after a round trip.
-#include "runtime/guard/record.hpp"
+#include "runtime/guard/shared/record.hpp"
 
 #include "tests/fuzz/fuzz.hpp"
 

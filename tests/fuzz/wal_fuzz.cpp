@@ -3,10 +3,10 @@
 // content is not.
 #include <map>
 
-#include "runtime/storage/bytes.hpp"
-#include "runtime/storage/format.hpp"
-#include "runtime/storage/log_reader.hpp"
-#include "runtime/storage/store.hpp"
+#include "runtime/consensus/storage/bytes.hpp"
+#include "runtime/consensus/storage/format.hpp"
+#include "runtime/consensus/storage/log_reader.hpp"
+#include "runtime/consensus/storage/store.hpp"
 #include "tests/fuzz/disk_edits.hpp"
 
 namespace blixard::fuzz {

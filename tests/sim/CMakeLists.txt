@@ -7,7 +7,7 @@ if(BLIXARD_SANITIZE)
   set(sim_heap)
 endif()
 set(simulated blixard_consensus blixard_peers blixard_raft blixard_storage blixard_state)
-blixard_library(sim LINK ${simulated} blixard_routing blixard_own_tasks blixard_proto)
+blixard_library(sim LINK ${simulated} blixard_routing blixard_local_tasks blixard_proto)
 add_executable(blixard-sim ${sim_main} ${sim_heap})
 target_link_libraries(blixard-sim PRIVATE blixard_sim)
 blixard_use_precompiled(blixard-sim)
@@ -24,13 +24,13 @@ blixard_add_test(sim_same_hash COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same-history 
   $<TARGET_FILE:blixard-sim> $<TARGET_FILE:blixard-sim>)
 
 # blixard_with_planted_bugs(NAME library...): an object library of their sources, compiled once more so that
-# runtime/base/planted.hpp can make them wrong.
+# runtime/base/faults/injected_bugs.hpp can make them wrong.
 function(blixard_with_planted_bugs name)
   add_library(${name} OBJECT)
   foreach(library IN LISTS ARGN)
     get_property(sources TARGET ${library} PROPERTY SOURCES)
     get_property(links TARGET ${library} PROPERTY LINK_LIBRARIES)
-    list(REMOVE_ITEM links ${simulated} blixard_copies)
+    list(REMOVE_ITEM links ${simulated} blixard_replication)
     target_sources(${name} PRIVATE ${sources})
     target_link_libraries(${name} PUBLIC ${links})
   endforeach()
@@ -44,7 +44,7 @@ if(BLIXARD_PROFILE STREQUAL release)
   endforeach()
   blixard_add_test(sim_seeds_from_201 COMMAND blixard-sim --seed 201 --seeds 800 --ops 500 --quiet FULL)
 
-  blixard_with_planted_bugs(planted_cluster ${simulated} blixard_copies)
+  blixard_with_planted_bugs(planted_cluster ${simulated} blixard_replication)
   blixard_with_planted_bugs(planted_sim blixard_sim)
   add_executable(blixard-sim-mutants ${sim_main} ${sim_heap})
   target_link_libraries(blixard-sim-mutants PRIVATE planted_sim planted_cluster)

@@ -1,18 +1,20 @@
 // Hosts that come back at another address: one, or all at once (DHCP, another network).
 //
 // Every frame takes a link that its sender has dialled, where it believes the receiver to be. What
-// it believes is the product's rule (runtime/net/peer_address.hpp); what feeds that is here:
+// it believes is the product's rule (runtime/net/transport/peer_address.hpp); what feeds that is
+// here:
 //   the state     each change of the nodes that it has; a restart begins with what was known last
 //   a hello       whoever is dialled hears where the dialler is
 //   --join        where all have moved nobody finds anybody: somebody says where one of them is
-//                 (apps/member_search.hpp)
-// A node that the state has elsewhere has that changed, by way of any member (apps/succession.hpp).
+//                 (apps/node/member_search.hpp)
+// A node that the state has elsewhere has that changed, by way of any member
+// (apps/node/replacement_check.hpp).
 //
 // Only some runs have this; in the others everybody finds everybody.
 #include <algorithm>
 
-#include "messages/cluster.pb.h"
-#include "runtime/state/inventory.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/inventory.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {

@@ -1,7 +1,7 @@
-// Whoever starts with an empty disk asks the cluster to be admitted, as apps/node_disk.cpp does:
-// first whether its id is known already, and only once; then for its place, until it gets an
+// Whoever starts with an empty disk asks the cluster to be admitted, as apps/node/node_disk.cpp
+// does: first whether its id is known already, and only once; then for its place, until it gets an
 // answer. Questions and answers get lost as those of clients do.
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {

@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "messages/entry.hpp"
-#include "runtime/raft/core.hpp"
-#include "runtime/state/founding.hpp"
-#include "runtime/state/hash.hpp"
-#include "runtime/storage/store.hpp"
+#include "runtime/consensus/raft/core.hpp"
+#include "runtime/consensus/storage/store.hpp"
+#include "runtime/state/core/hash.hpp"
+#include "runtime/state/rules/cluster/recovery.hpp"
 #include "tests/sim/failure.hpp"
 
 namespace blixard::sim {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "messages/cluster.pb.h"
 #include "messages/errc.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "tests/sim/failure.hpp"
 
 namespace blixard::sim {

@@ -1,6 +1,6 @@
 // Disks that are put back from copies: an older one, or those of all members at once, as when a
 // whole cluster moves to other machines. Of these one may be older, too: the others have what it
-// lacks, and together they must find it (runtime/raft/core_copies.cpp).
+// lacks, and together they must find it (runtime/consensus/raft/core_restored_disk.cpp).
 #include <algorithm>
 
 #include "tests/sim/world.hpp"

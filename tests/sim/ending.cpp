@@ -2,9 +2,9 @@
 // reach the same state, and what clients were told must have been possible.
 #include <algorithm>
 
-#include "messages/cluster.pb.h"
-#include "tests/sim/policy_model.hpp"
-#include "tests/sim/task_model.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "tests/sim/models/policy_model.hpp"
+#include "tests/sim/models/task_model.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {

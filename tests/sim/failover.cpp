@@ -7,9 +7,9 @@
 #include <map>
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
-#include "runtime/state/survey.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/cluster/survey.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {

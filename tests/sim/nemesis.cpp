@@ -181,7 +181,7 @@ void world::strike(fault f) {
 // With its power a machine loses its VMs and a part of what was not synced: everything behind some
 // point, or any sectors. Without, only the process ends. What a disk did to its content shows after
 // a loss of power; that the last entry was durable, it tells only half a second later
-// (runtime/storage/README.md, "Known limit").
+// (runtime/consensus/storage/README.md, "Known limit").
 void world::stop(member& m, bool power) {
   const auto id = m.where.id;
   // While another disk is lost, this one may be what a majority needs.

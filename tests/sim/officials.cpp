@@ -3,8 +3,8 @@
 #include <array>
 
 #include "messages/proto.hpp"
-#include "runtime/base/hex.hpp"
-#include "tests/sim/rights_model.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "tests/sim/models/permissions_model.hpp"
 
 namespace blixard::sim {
 namespace {

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "messages/buffer.hpp"
-#include "messages/cluster.pb.h"
 #include "messages/ids.hpp"
+#include "messages/schema/cluster.pb.h"
 #include "tests/sim/dice.hpp"
 
 namespace blixard::sim {

@@ -9,9 +9,9 @@
 #include <string_view>
 #include <vector>
 
-#include "runtime/base/planted_founding.hpp"
-#include "runtime/base/planted_policies.hpp"
-#include "runtime/base/planted_rights.hpp"
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/faults/injected_policy_bugs.hpp"
+#include "runtime/base/faults/injected_recovery_bugs.hpp"
 #include "tests/sim/dice.hpp"
 
 namespace blixard::sim {

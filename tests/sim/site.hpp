@@ -13,11 +13,11 @@
 #include "messages/entry.hpp"
 #include "messages/frame.hpp"
 #include "messages/limits.hpp"
-#include "runtime/net/address.hpp"
-#include "runtime/raft/chunks.hpp"
-#include "runtime/raft/core.hpp"
-#include "runtime/raft/log_size.hpp"
-#include "runtime/storage/sim_disk.hpp"
+#include "runtime/consensus/raft/chunks.hpp"
+#include "runtime/consensus/raft/core.hpp"
+#include "runtime/consensus/raft/log_size.hpp"
+#include "runtime/consensus/storage/sim_disk.hpp"
+#include "runtime/net/io/address.hpp"
 #include "tests/sim/checker.hpp"
 #include "tests/sim/dice.hpp"
 #include "tests/sim/options.hpp"
@@ -216,7 +216,7 @@ struct settings {
   std::uint32_t voters = 5;      // at most
   bool ranks = false;            // of elections, by id
   bool adaptive_window = false;  // the core is shown the time
-  bool rights = false;           // rights.cpp
+  bool rights = false;           // permissions.cpp
   /// failover.cpp: no owner creates or deletes VMs, and the product's planner places them.
   bool as_foreseen = false;
   ppm tasks = 0;                                      // driver_tasks.cpp

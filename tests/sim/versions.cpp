@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "runtime/state/inventory.hpp"
+#include "runtime/state/core/inventory.hpp"
 #include "tests/sim/world.hpp"
 
 namespace blixard::sim {

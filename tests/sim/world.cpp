@@ -4,11 +4,11 @@
 #include <cstring>
 
 #include "messages/check.hpp"
-#include "messages/cluster.pb.h"
-#include "runtime/net/handshake.hpp"
-#include "tests/sim/hardware_model.hpp"
-#include "tests/sim/policy_model.hpp"
-#include "tests/sim/task_model.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/transport/handshake.hpp"
+#include "tests/sim/models/hardware_model.hpp"
+#include "tests/sim/models/policy_model.hpp"
+#include "tests/sim/models/task_model.hpp"
 
 namespace blixard::sim {
 namespace {

@@ -14,11 +14,11 @@
 #include <string>
 #include <vector>
 
-#include "runtime/consensus/founding.hpp"
-#include "runtime/net/peer_address.hpp"
+#include "runtime/consensus/member/recovery.hpp"
+#include "runtime/net/transport/peer_address.hpp"
 #include "tests/sim/action.hpp"
 #include "tests/sim/clients.hpp"
-#include "tests/sim/driver.hpp"
+#include "tests/sim/driver/driver.hpp"
 #include "tests/sim/options.hpp"
 #include "tests/sim/roster.hpp"
 #include "tests/sim/site.hpp"
@@ -250,7 +250,7 @@ class world final : public host {
   /// `old` has an older copy.
   void move_all(const member& old);
 
-  // foundings.cpp
+  // recoveries.cpp
   void add_cluster(cluster_id id, log_index founded, bool ends_former);
   void take_in(site& where);
   void recover();
@@ -290,7 +290,7 @@ class world final : public host {
   [[nodiscard]] bool are_programs_old() const;
   void update_all();
 
-  // rights.cpp
+  // permissions.cpp
   struct rights_work;
   void begin_with_rights();
   void run_officials();

@@ -20,9 +20,9 @@
 #include <utility>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/cache/caches.hpp"
-#include "runtime/state/machine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/cache/caches.hpp"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/bench/counted.hpp"
 
 namespace blixard::cache {

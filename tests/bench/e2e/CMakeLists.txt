@@ -15,12 +15,12 @@ if(GRPC_CPP_LIBRARY AND GRPC_CPP_PLUGIN)
   target_include_directories(etcd_kv_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
   target_compile_options(etcd_kv_proto PRIVATE -w)
   target_link_libraries(etcd_kv_proto PUBLIC protobuf::libprotobuf ${GRPC_CPP_LIBRARY} grpc gpr absl_synchronization)
-  add_executable(etcd_load etcd_load.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
+  add_executable(etcd_load etcd_load.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
   target_link_libraries(etcd_load PRIVATE etcd_kv_proto nlohmann_json::nlohmann_json)
   set(etcd_load $<TARGET_FILE:etcd_load>)
 endif()
 
-add_executable(put_floor floor.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
+add_executable(put_floor floor.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
 target_link_libraries(put_floor PRIVATE nlohmann_json::nlohmann_json)
 
 # Runs in a guest that has no libraries.
@@ -28,7 +28,7 @@ add_executable(guest_disk guest_disk.cpp)
 target_link_options(guest_disk PRIVATE -static)
 add_dependencies(guest_disk blixard)  # `tests/bench/all` builds what the benchmarks run
 
-add_executable(scheduler_settings scheduler.cpp ${CMAKE_SOURCE_DIR}/apps/histogram.cpp)
+add_executable(scheduler_settings scheduler.cpp ${CMAKE_SOURCE_DIR}/apps/cli/histogram.cpp)
 target_link_libraries(scheduler_settings PRIVATE CAF::core)
 blixard_add_test(bench_scheduler_smoke FULL COMMAND scheduler_settings --smoke)
 
@@ -48,7 +48,7 @@ smoke(forwarding ${floor})
 smoke(disks ${guest} ${floor})
 smoke(backups ${guest})
 smoke(limits ${guest})
-foreach(name beside_lists catching_up events http_api images imports large_snapshot many_nodes many_viewers moves
-    network rights screen suspend warm)
+foreach(name beside_lists catching_up events http_api images imports large_snapshot many_nodes many_viewers migrations
+    network permissions screen suspend warm)
   smoke(${name})
 endforeach()

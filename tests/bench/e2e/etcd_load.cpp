@@ -22,7 +22,7 @@
 #include <string>
 #include <vector>
 
-#include "apps/histogram.hpp"
+#include "apps/cli/histogram.hpp"
 
 namespace {
 

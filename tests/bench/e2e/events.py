@@ -3,7 +3,7 @@
 
     events.py --bin BLIXARD [--smoke] [--json FILE]
 
-Counted as in rights.py, by callgrind, in one node with TLS. The share is what `write_events` executes with all that
+Counted as in permissions.py, by callgrind, in one node with TLS. The share is what `write_events` executes with all that
 it calls, and so leaves out the name that a VM's own history has.
 
 Exit codes: 0 it ran (met targets or not), 1 something failed.
@@ -22,7 +22,7 @@ import time
 
 from compare import Failed, Report, say
 from on_cluster import parser_of
-from rights import BATCH, ROOT, Counted
+from permissions import BATCH, ROOT, Counted
 
 TARGETS = {"put": 0.0, "vm create": 0.02, "vm delete": 0.02, "quota set": 0.02}
 

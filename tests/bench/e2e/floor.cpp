@@ -33,7 +33,7 @@
 #include <thread>
 #include <vector>
 
-#include "apps/histogram.hpp"
+#include "apps/cli/histogram.hpp"
 
 namespace {
 

@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from compare import P99, say
 from large_snapshot import gaps, p999
 from on_cluster import bench, parser_of, result_of
-from rights import ROOT
+from permissions import ROOT
 from screen import start_nodes, start_vm
 from with_qemu import Figure, run_with_qemu
 

@@ -8,7 +8,7 @@
 //   flood   100,000 messages wait at one actor, then one goes to another: how long that waits
 //
 // Read it as a table of ratios between settings; the figures are those of this machine. What was
-// chosen stands in apps/node.cpp, why in tests/bench/README.md.
+// chosen stands in apps/node/node.cpp, why in tests/bench/README.md.
 #include <sys/resource.h>
 
 #include <CLI/CLI.hpp>
@@ -25,7 +25,7 @@
 #include <thread>
 #include <vector>
 
-#include "apps/histogram.hpp"
+#include "apps/cli/histogram.hpp"
 
 namespace {
 

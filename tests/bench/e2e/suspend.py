@@ -23,7 +23,7 @@ from collections.abc import Callable
 
 from compare import Report, say
 from on_cluster import parser_of
-from rights import ROOT
+from permissions import ROOT
 
 PATIENCE = 180
 RESUME_TARGET = 0.5  # of a boot

@@ -35,9 +35,9 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from compare import Failed, Report, say
-from moves import Qemu
+from migrations import Qemu
 from on_cluster import parser_of
-from rights import ROOT
+from permissions import ROOT
 
 if TYPE_CHECKING:
     from harness import Cluster

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from compare import Failed, say
-from rights import ROOT
+from permissions import ROOT
 
 if TYPE_CHECKING:
     from harness import Cluster

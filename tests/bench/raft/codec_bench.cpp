@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
-#include "messages/raft.pb.h"
-#include "runtime/raft/codec.hpp"
-#include "runtime/routing/buffer_pool.hpp"
+#include "messages/schema/raft.pb.h"
+#include "runtime/consensus/raft/codec.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
 #include "tests/bench/allocations.hpp"
 #include "tests/bench/raft/wire.hpp"
 

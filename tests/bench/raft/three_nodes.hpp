@@ -8,7 +8,7 @@
 #include <array>
 #include <memory>
 
-#include "runtime/raft/core.hpp"
+#include "runtime/consensus/raft/core.hpp"
 
 namespace blixard::raft {
 

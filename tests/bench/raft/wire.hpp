@@ -19,12 +19,12 @@
 
 #include "messages/check.hpp"
 #include "messages/limits.hpp"
-#include "messages/raft.pb.h"
-#include "runtime/raft/codec.hpp"
-#include "runtime/raft/core.hpp"
-#include "runtime/routing/buffer_pool.hpp"
-#include "runtime/storage/checksum.hpp"
-#include "runtime/storage/format.hpp"
+#include "messages/schema/raft.pb.h"
+#include "runtime/consensus/raft/codec.hpp"
+#include "runtime/consensus/raft/core.hpp"
+#include "runtime/consensus/storage/checksum.hpp"
+#include "runtime/consensus/storage/format.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
 
 namespace blixard::raft {
 

@@ -19,7 +19,7 @@
 #include <mutex>
 #include <thread>
 
-#include "runtime/net/loop.hpp"
+#include "runtime/net/io/loop.hpp"
 #include "tests/bench/counted.hpp"
 
 namespace blixard::net {

@@ -10,8 +10,8 @@
 #include <memory>
 #include <thread>
 
-#include "runtime/routing/buffer_pool.hpp"
-#include "runtime/routing/lanes.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
+#include "runtime/net/routing/lanes.hpp"
 #include "tests/bench/allocations.hpp"
 
 namespace blixard::routing {

@@ -19,11 +19,11 @@
 #include <thread>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/net/loop.hpp"
-#include "runtime/net/socket.hpp"
-#include "runtime/net/transport.hpp"
-#include "runtime/net/write_batch.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/io/write_batch.hpp"
+#include "runtime/net/transport/transport.hpp"
 #include "tests/bench/allocations.hpp"
 #include "tests/unit/net/tls_fixture.hpp"
 

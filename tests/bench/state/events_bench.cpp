@@ -5,9 +5,9 @@
 
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/limits.hpp"
-#include "runtime/state/machine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/machine.hpp"
 
 namespace blixard::state {
 namespace {

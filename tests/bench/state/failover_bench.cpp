@@ -7,11 +7,11 @@
 #include <chrono>
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
-#include "runtime/consensus/place_command.hpp"
-#include "runtime/consensus/place_requests.hpp"
-#include "runtime/state/survey.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/consensus/controllers/place_command.hpp"
+#include "runtime/consensus/controllers/placement_controller.hpp"
+#include "runtime/state/rules/cluster/survey.hpp"
 
 namespace blixard::state {
 namespace {

@@ -7,10 +7,10 @@
 #include <chrono>
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
-#include "runtime/consensus/policy_requests.hpp"
-#include "runtime/state/policy_view.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/consensus/controllers/policy_controller.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
 
 namespace blixard::state {
 namespace {

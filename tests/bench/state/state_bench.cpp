@@ -14,10 +14,10 @@
 #include <thread>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/base/background.hpp"
-#include "runtime/state/machine.hpp"
-#include "runtime/storage/packing.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/background.hpp"
+#include "runtime/consensus/storage/compression.hpp"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/bench/allocations.hpp"
 
 namespace blixard::state {

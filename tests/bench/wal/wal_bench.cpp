@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "messages/limits.hpp"
-#include "runtime/storage/file_system.hpp"
-#include "runtime/storage/format.hpp"
-#include "runtime/storage/store.hpp"
+#include "runtime/consensus/storage/file_system.hpp"
+#include "runtime/consensus/storage/format.hpp"
+#include "runtime/consensus/storage/store.hpp"
 #include "tests/bench/allocations.hpp"
 
 namespace blixard::storage {

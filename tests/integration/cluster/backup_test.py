@@ -14,12 +14,12 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from harness import Case, Cluster, ctl, eventually, full, main, run  # noqa: E402
 from wire import QUERY, Wire, field, fields, frame, hello  # noqa: E402
 
-AT_ONCE = 4  # actors/backup.hpp, open_max
+AT_ONCE = 4  # actors/node_state/backup.hpp, open_max
 WRITER = "sh -c 'echo $BLIXARD_VM >> data; exec sleep 100000'"
 
 
 def crc32c(data):
-    """As in runtime/storage/checksum.hpp."""
+    """As in runtime/consensus/storage/checksum.hpp."""
     crc = 0xFFFFFFFF
     for byte in data:
         crc ^= byte

@@ -6,14 +6,14 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import rights_test  # noqa: E402
+import permissions_test  # noqa: E402
 from harness import BIN, environment, eventually, main, run  # noqa: E402
-from rights_test import NOT_ALLOWED, Person  # noqa: E402
+from permissions_test import NOT_ALLOWED, Person  # noqa: E402
 from tls_test import TlsCase  # noqa: E402
 
 
 class Events(TlsCase):
-    locked, person = rights_test.Locked.locked, rights_test.Locked.person
+    locked, person = permissions_test.Locked.locked, permissions_test.Locked.person
 
     def follow(self, who: Person, nodes, name):
         """The process, and a function for the events that it has printed."""

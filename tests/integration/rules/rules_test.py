@@ -34,25 +34,25 @@ def complaints(path, text, mode=0o644, others=None):
 class RulesTest(unittest.TestCase):
     REFUSED = [
         ("runtime/vm/a.cpp", '#include "metrics/registry.hpp"', "runtime/ may not include metrics/"),
-        ("runtime/vm/a.cpp", '#include "actors/raft.hpp"', "runtime/ may not include actors/"),
-        ("runtime/net/a.cpp", '#include "runtime/repl/port.hpp"', "runtime/net/ may not include runtime/repl/"),
-        ("runtime/base/a.cpp", '#include "runtime/net/loop.hpp"', "runtime/base/ may not include runtime/net/"),
-        ("metrics/a.cpp", '#include "runtime/base/units.hpp"', "metrics/ may not include runtime/"),
-        ("messages/a.cpp", '#include "runtime/base/units.hpp"', "messages/ may not include runtime/"),
+        ("runtime/vm/a.cpp", '#include "actors/raft/raft.hpp"', "runtime/ may not include actors/"),
+        ("runtime/net/a.cpp", '#include "runtime/client/port.hpp"', "runtime/net/ may not include runtime/cli/"),
+        ("runtime/base/a.cpp", '#include "runtime/net/io/loop.hpp"', "runtime/base/ may not include runtime/net/"),
+        ("metrics/a.cpp", '#include "runtime/base/text/units.hpp"', "metrics/ may not include runtime/"),
+        ("messages/a.cpp", '#include "runtime/base/text/units.hpp"', "messages/ may not include runtime/"),
         ("actors/a.cpp", '#include "apps/version.hpp"', "actors/ may not include apps/"),
         ("apps/a.cpp", '#include "tests/sim/world.hpp"', "apps/ may not include tests/"),
         ("runtime/vm/a.cpp", "#include <caf/actor.hpp>", "runtime/ may not use CAF"),
         ("metrics/a.cpp", "  #  include <caf/actor.hpp>", "metrics/ may not use CAF"),
         ("runtime/vm/a.cpp", '#include "a.hpp"', "from the root"),
-        ("runtime/raft/a.cpp", "#include <thread>", "<thread> in a pure part"),
+        ("runtime/consensus/raft/a.cpp", "#include <thread>", "<thread> in a pure part"),
         ("runtime/state/a.cpp", "#include <sys/types.h>", "<sys/types.h> in a pure part"),
-        ("runtime/cache/a.cpp", "#include <chrono>", "<chrono> in a pure part"),
-        ("runtime/routing/a.cpp", "std::mutex m;", "`std::mutex` in a pure part"),
-        ("runtime/raft/a.cpp", "auto t = steady_clock::now();", "in a pure part"),
-        ("runtime/raft/a.cpp", "auto t = time (nullptr);", "in a pure part"),
-        ("runtime/raft/a.cpp", "int r = rand();", "in a pure part"),
-        ("runtime/repl/a.cpp", "#include <fstream>", "<fstream> in a pure part"),
-        ("runtime/repl/a.cpp", "auto id = random_bits();", "in a pure part"),
+        ("runtime/state/cache/a.cpp", "#include <chrono>", "<chrono> in a pure part"),
+        ("runtime/net/routing/a.cpp", "std::mutex m;", "`std::mutex` in a pure part"),
+        ("runtime/consensus/raft/a.cpp", "auto t = steady_clock::now();", "in a pure part"),
+        ("runtime/consensus/raft/a.cpp", "auto t = time (nullptr);", "in a pure part"),
+        ("runtime/consensus/raft/a.cpp", "int r = rand();", "in a pure part"),
+        ("runtime/cli/a.cpp", "#include <fstream>", "<fstream> in a pure part"),
+        ("runtime/cli/a.cpp", "auto id = random_bits();", "in a pure part"),
         ("runtime/vm/a.cpp", "using std::string;  // string", "`string` is not used"),
         ("runtime/vm/a.cpp", "// TO" + "DO: later", "unfinished"),
         ("runtime/vm/a.hpp", "int a;", "no #pragma once"),
@@ -79,28 +79,28 @@ class RulesTest(unittest.TestCase):
         ("runtime/vm/a.cpp", "// tests/unit/vm/guards has them all", "tests/unit/vm/guards is not"),
     ]
     ALLOWED = [
-        ("actors/a.cpp", '#include "runtime/raft/core.hpp"\n#include "metrics/registry.hpp"'),
-        ("runtime/client/a.cpp", '#include "runtime/repl/port.hpp"\n#include "runtime/base/units.hpp"'),
+        ("actors/a.cpp", '#include "runtime/consensus/raft/core.hpp"\n#include "metrics/registry.hpp"'),
+        ("runtime/client/a.cpp", '#include "runtime/client/port.hpp"\n#include "runtime/base/text/units.hpp"'),
         ("actors/a.cpp", "#include <caf/actor.hpp>"),
         ("tests/unit/a.cpp", '#include "apps/version.hpp"'),
         ("runtime/vm/a.cpp", "#include <thread>\n#include <sys/types.h>"),
-        ("runtime/raft/a.cpp", "// std::mutex, time(nullptr) and rand() have no place here"),
-        ("runtime/raft/a.cpp", '/* rand()\n rand() */ auto text = "rand()";'),
-        ("runtime/raft/a.cpp", "election_time (3); core.time(4); strand(5);"),
-        ("runtime/cache/a.cpp", "auto ttl = std::chrono::nanoseconds(limits::peer_ttl).count();"),
-        ("runtime/repl/backup.cpp", "#include <fstream>"),
-        ("runtime/repl/a.cpp", "void start(task_clock now);"),
+        ("runtime/consensus/raft/a.cpp", "// std::mutex, time(nullptr) and rand() have no place here"),
+        ("runtime/consensus/raft/a.cpp", '/* rand()\n rand() */ auto text = "rand()";'),
+        ("runtime/consensus/raft/a.cpp", "election_time (3); core.time(4); strand(5);"),
+        ("runtime/state/cache/a.cpp", "auto ttl = std::chrono::nanoseconds(limits::peer_ttl).count();"),
+        ("runtime/cli/commands/data/backup.cpp", "#include <fstream>"),
+        ("runtime/cli/a.cpp", "void start(task_clock now);"),
         ("runtime/vm/a.hpp", "#pragma once"),
         ("runtime/vm/a.cpp", "using std::string;\nstring name;"),
         ("runtime/vm/a.cpp", "// pb::Hello::CLIENT, wire.CLIENT, MY_STYLE, b.cpp, NAME_test.cpp"),
         ("runtime/vm/a.cpp", "// <caf/actor.hpp>, /etc/app/readme.md, https://a.org/app/readme.md"),
         ("runtime/vm/a.cpp", 'set_role(pb::Hello::CLIENT, RAFTLAB, "docs/guests.md DESIGN");'),
-        ("runtime/vm/host.cpp", "// runtime/vm/host.cpp, vm/host.cpp and host.cpp are this file"),
+        ("runtime/vm/host/host.cpp", "// runtime/vm/host/host.cpp, host/host.cpp and host.cpp are this file"),
         ("runtime/vm/README.md", "[This page](../vm/README.md), ./README.md"),
         ("tests/sim/a.py", "CLIENT, PEER = 0, 1"),
         ("runtime/vm/README.md", "é" * 120),
         ("runtime/vm/README.md", "# The guard, again\n[x](#the-guard-again) [y](https://a.org/gone) [z](../vm)"),
-        ("runtime/vm/host.cpp", "// runtime/vm, runtime/vm/host and runtime/vm/*"),
+        ("runtime/vm/host/host.cpp", "// runtime/vm, runtime/vm/host and runtime/vm/*"),
         ("runtime/state/a.cpp", 'if (key.find("/") == end || name == "." || label == zone_label) say("is " + a);'),
         ("runtime/vm/a.cpp", 'if (status == "paused") go_on();  // QEMU says so'),
     ]
@@ -130,14 +130,14 @@ class RulesTest(unittest.TestCase):
         self.assertEqual(told, {k: v for k, v in rules.RUNTIME_MAY_INCLUDE.items() if v})
 
     def test_a_complaint_tells_the_line(self):
-        self.assertTrue(complaints("runtime/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")
-                        .startswith("runtime/raft/a.cpp:4: "))
+        self.assertTrue(complaints("runtime/consensus/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")
+                        .startswith("runtime/consensus/raft/a.cpp:4: "))
 
     def test_a_renamed_folder_does_not_end_its_checks(self):
         said = complaints("runtime/paxos/a.cpp", '// Idea.\n#include "runtime/vm/a.hpp"\n',
                           others={"CMakeLists.txt": ""})
-        self.assertIn("the rules name runtime/raft/, which is not in the tree", said)
-        self.assertIn("the rules name runtime/repl/token.cpp, which is not in the tree", said)
+        self.assertIn("the rules name runtime/consensus/raft/, which is not in the tree", said)
+        self.assertIn("the rules name runtime/cli/commands/cluster/token.cpp, which is not in the tree", said)
         self.assertIn("runtime/paxos/ has no rules", said)
         self.assertIn("runtime/paxos/ may not include runtime/vm/", said)
 

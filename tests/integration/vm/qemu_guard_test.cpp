@@ -1,7 +1,7 @@
 // A guard with real QEMU and no daemon: why the guest ended, and its orderly stop.
-#include "runtime/guard/files.hpp"
-#include "runtime/vm/host.hpp"
-#include "runtime/vm/qemu.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
 #include "tests/unit/guard/lone_guard.hpp"
 
 namespace blixard::vm {

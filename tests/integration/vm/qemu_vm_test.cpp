@@ -9,10 +9,10 @@
 #include <csignal>
 #include <cstdlib>
 
-#include "runtime/base/system.hpp"
-#include "runtime/guard/qmp.hpp"
-#include "runtime/guard/record.hpp"
-#include "runtime/vm/host.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/host.hpp"
 #include "runtime/vm/supervisor.hpp"
 #include "tests/unit/vm/support.hpp"
 

@@ -1,8 +1,8 @@
 # The simulation of disks with copies on several hosts, see README.md.
-blixard_library(disks_sim LINK blixard_copies blixard_state blixard_proto)  # with main()
+blixard_library(disks_sim LINK blixard_replication blixard_state blixard_proto)  # with main()
 add_executable(blixard-disks-sim ${BLIXARD_EMPTY_SOURCE} ${sim_heap})
 target_link_libraries(blixard-disks-sim PRIVATE blixard_disks_sim)
-blixard_link_hot_first(blixard-disks-sim blixard_copies blixard_messages blixard_proto)
+blixard_link_hot_first(blixard-disks-sim blixard_replication blixard_messages blixard_proto)
 
 blixard_sim_test(disks_sim_smoke 20 400 blixard-disks-sim)
 blixard_sim_test(disks_sim_verify 5 100 blixard-disks-sim --verify)

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "messages/doubt.hpp"
-#include "messages/vm_copies.hpp"
-#include "runtime/copies/entries.hpp"
-#include "runtime/state/copies.hpp"
-#include "runtime/state/hand_over.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/state/core/migration_state.hpp"
+#include "runtime/state/core/replicas.hpp"
 #include "tests/sim/disks/host.hpp"
 
 namespace blixard::sim::disks {

@@ -1,7 +1,7 @@
 // What the nodes agree about: a log whose entries are refused by the real rules
-// (runtime/state/copies.hpp), and that each node applies in its own time. How they agree is another
-// simulation's matter (tests/sim): here an entry is committed when whoever proposes it reaches a
-// node that reaches a majority.
+// (runtime/state/core/replicas.hpp), and that each node applies in its own time. How they agree is
+// another simulation's matter (tests/sim): here an entry is committed when whoever proposes it
+// reaches a node that reaches a majority.
 #pragma once
 
 #include <cstdint>
@@ -9,8 +9,8 @@
 #include <memory>
 #include <vector>
 
-#include "messages/cluster.pb.h"
-#include "runtime/copies/decision.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/disks/replication/decision.hpp"
 
 namespace blixard::sim::disks {
 

@@ -1,5 +1,5 @@
-// The guard of the running VM: carries out what the relay (runtime/copies/relay.hpp) decides, as
-// the product's does with sockets, files and a thread.
+// The guard of the running VM: carries out what the relay (runtime/disks/replication/relay.hpp)
+// decides, as the product's does with sockets, files and a thread.
 #pragma once
 
 #include <cstdint>
@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "runtime/copies/mover.hpp"
-#include "runtime/copies/relay.hpp"
-#include "runtime/copies/send_order.hpp"
+#include "runtime/disks/replication/migration.hpp"
+#include "runtime/disks/replication/relay.hpp"
+#include "runtime/disks/replication/send_order.hpp"
 #include "tests/sim/disks/guest.hpp"
 #include "tests/sim/disks/wire.hpp"
 #include "tests/sim/disks/world.hpp"
@@ -45,7 +45,7 @@ class guard {
   /// The host has no power: nothing more of it is sent.
   void drop_links();
 
-  // Live moves (guard_moves.cpp)
+  // Live moves (guard_migration.cpp)
   [[nodiscard]] bool is_leaving() const noexcept { return source_.is_under_way(); }
   [[nodiscard]] bool is_arriving() const noexcept { return target_ && !target_->still_ms(); }
   [[nodiscard]] bool has_arrived() const noexcept { return target_ && target_->still_ms(); }
@@ -106,7 +106,7 @@ class guard {
   void say_alive(world& w, const link& c, us until);
   [[nodiscard]] std::vector<record> read(copies::stretch ranges) const;
 
-  // guard_moves.cpp
+  // guard_migration.cpp
   /// Tells the movers what the relay says, and does what they want.
   void move();
   void carry_out(copies::move_step step);

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "runtime/copies/range_set.hpp"
+#include "runtime/disks/replication/range_set.hpp"
 #include "tests/sim/disks/memory.hpp"
 
 namespace blixard::sim::disks {

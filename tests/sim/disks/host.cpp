@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "messages/vm_copies.hpp"
-#include "runtime/copies/entries.hpp"
-#include "runtime/state/copies.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/state/core/replicas.hpp"
 #include "tests/sim/disks/guard.hpp"
 
 namespace blixard::sim::disks {

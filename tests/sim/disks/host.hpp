@@ -8,7 +8,7 @@
 #include <optional>
 #include <vector>
 
-#include "tests/sim/disks/copy_file.hpp"
+#include "tests/sim/disks/replica_file.hpp"
 #include "tests/sim/disks/wire.hpp"
 #include "tests/sim/disks/world.hpp"
 
@@ -86,7 +86,7 @@ class host {
   void when_written(task then);
   void carry_wish();
   void remove_file(std::uint64_t since);
-  // moves.cpp
+  // migrations.cpp
   void look_after_move(const pb::Vm& known);
   void report_without_guest(const pb::Vm& known);
   /// As VmReport: it counts for that generation alone.

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "tests/sim/disks/copy_file.hpp"
+#include "tests/sim/disks/replica_file.hpp"
 
 namespace blixard::sim::disks {
 

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "runtime/base/planted_copies.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
 
 namespace blixard::sim::disks {
 

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <string>
 
-#include "messages/vm_copies.hpp"
+#include "messages/domain/vm_replicas.hpp"
 #include "tests/sim/disks/guard.hpp"
 #include "tests/sim/disks/host.hpp"
 #include "tests/sim/disks/world.hpp"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "runtime/copies/entries.hpp"
+#include "runtime/disks/replication/entries.hpp"
 #include "tests/sim/disks/guard.hpp"
 #include "tests/sim/disks/host.hpp"
 #include "tests/sim/failure.hpp"

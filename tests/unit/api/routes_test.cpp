@@ -9,7 +9,7 @@
 #include <set>
 
 #include "runtime/api/openapi.hpp"
-#include "runtime/repl/build.hpp"
+#include "runtime/cli/core/build.hpp"
 
 namespace blixard::api {
 namespace {

@@ -12,9 +12,9 @@
 #include <set>
 #include <thread>
 
-#include "messages/cluster.pb.h"
 #include "messages/proto.hpp"
-#include "runtime/net/transport.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/transport/transport.hpp"
 
 namespace blixard::api {
 namespace {

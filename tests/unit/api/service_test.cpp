@@ -5,11 +5,11 @@
 #include <gtest/gtest.h>
 
 #include "messages/proto.hpp"
-#include "runtime/api/answers.hpp"
 #include "runtime/api/call.hpp"
 #include "runtime/api/caller.hpp"
+#include "runtime/api/responses.hpp"
 #include "runtime/api/transfers.hpp"
-#include "tests/unit/shell/scripted_port.hpp"
+#include "tests/unit/cli/shell/scripted_port.hpp"
 
 namespace blixard::api {
 namespace {

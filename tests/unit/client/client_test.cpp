@@ -7,7 +7,7 @@
 #include <optional>
 #include <thread>
 
-#include "runtime/shell/driver.hpp"
+#include "runtime/cli/shell/driver.hpp"
 #include "tests/unit/client/fake_node.hpp"
 
 namespace blixard::client {

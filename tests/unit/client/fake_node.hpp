@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "messages/cluster.pb.h"
 #include "messages/frame.hpp"
-#include "runtime/base/endpoint.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/endpoint.hpp"
 
 namespace blixard::client::test {
 

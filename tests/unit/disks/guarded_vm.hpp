@@ -18,14 +18,14 @@
 #include <thread>
 #include <vector>
 
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "messages/uuid.hpp"
-#include "runtime/copies/entries.hpp"
-#include "runtime/disks/nbd.hpp"
-#include "runtime/disks/relay_thread.hpp"
-#include "runtime/disks/stamp.hpp"
-#include "runtime/state/copies.hpp"
-#include "tests/unit/disks/far_node.hpp"
+#include "runtime/disks/io/nbd.hpp"
+#include "runtime/disks/io/relay_thread.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "tests/unit/disks/remote_node.hpp"
 
 namespace blixard::disks::test {
 

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "tests/unit/disks/far_node.hpp"
+#include "tests/unit/disks/remote_node.hpp"
 
 int main(int argc, char** argv) {
   if (argc != 3) return 2;

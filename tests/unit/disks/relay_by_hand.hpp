@@ -11,7 +11,7 @@
 #include <thread>
 #include <utility>
 
-#include "runtime/disks/relay_shell.hpp"
+#include "runtime/disks/io/relay_shell.hpp"
 #include "tests/unit/disks/child.hpp"
 #include "tests/unit/disks/guarded_vm.hpp"
 #include "tests/unit/disks/guest.hpp"

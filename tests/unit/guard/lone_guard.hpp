@@ -7,10 +7,10 @@
 #include <csignal>
 #include <string>
 
-#include "runtime/base/system.hpp"
-#include "runtime/guard/console.hpp"
-#include "runtime/guard/qmp.hpp"
-#include "runtime/guard/record.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "tests/unit/guard/support.hpp"
 
 namespace blixard::vm::test {

@@ -13,9 +13,9 @@
 #include <string>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/base/process.hpp"
-#include "runtime/base/system.hpp"
-#include "tests/unit/base/temporary_folder.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "tests/unit/base/temporary_directory.hpp"
 
 namespace blixard::vm::test {
 

@@ -1,1 +1,1 @@
-blixard_test(images_test LINK blixard_images blixard_client blixard_repl blixard_fake_node)
+blixard_test(images_test LINK blixard_images blixard_client blixard_cli blixard_fake_node)

@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "messages/restores.hpp"
-#include "runtime/words/restores.hpp"
+#include "messages/domain/restores.hpp"
+#include "runtime/describe/restores.hpp"
 
 namespace blixard::images {
 namespace {

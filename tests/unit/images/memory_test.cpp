@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "runtime/images/stock.hpp"
+#include "runtime/images/image_store.hpp"
 
 namespace blixard::images {
 namespace {

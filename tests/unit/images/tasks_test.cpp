@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "messages/proto.hpp"
-#include "runtime/images/own_tasks.hpp"
-#include "runtime/images/piece.hpp"
-#include "runtime/images/stock.hpp"
+#include "runtime/images/chunk.hpp"
+#include "runtime/images/image_store.hpp"
+#include "runtime/images/local_tasks.hpp"
 
 namespace blixard::images {
 namespace {

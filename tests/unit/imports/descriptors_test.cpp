@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "messages/uuid.hpp"
-#include "runtime/base/hex.hpp"
+#include "runtime/base/text/hex.hpp"
 #include "runtime/imports/description.hpp"
 #include "tests/unit/imports/samples.hpp"
 

@@ -1,12 +1,12 @@
 // Claims about given hardware addresses and UUIDs: a VM keeps them, and no other one has them.
-#include "messages/identity.hpp"
+#include "messages/domain/identity.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "runtime/state/networks.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state {

@@ -7,9 +7,9 @@
 #include <cctype>
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/frame.hpp"
-#include "runtime/net/traffic.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/io/traffic.hpp"
 
 namespace blixard::metrics {
 namespace {

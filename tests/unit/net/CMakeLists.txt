@@ -1,1 +1,2 @@
 blixard_test(net_test LINK blixard_net)
+blixard_subdirectories()

@@ -16,11 +16,11 @@
 #include <vector>
 
 #include "messages/frame.hpp"
-#include "runtime/net/handshake.hpp"
-#include "runtime/net/loop.hpp"
-#include "runtime/net/socket.hpp"
-#include "runtime/net/transport.hpp"
-#include "runtime/routing/buffer_pool.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
+#include "runtime/net/transport/handshake.hpp"
+#include "runtime/net/transport/transport.hpp"
 
 namespace blixard::net::test {
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "messages/check.hpp"
-#include "runtime/net/tls_credentials.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
 
 namespace blixard::net::test {
 

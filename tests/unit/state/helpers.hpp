@@ -10,14 +10,14 @@
 #include <string>
 #include <utility>
 
-#include "messages/cluster.pb.h"
+#include "messages/domain/node_name.hpp"
 #include "messages/errc.hpp"
 #include "messages/limits.hpp"
-#include "messages/node_name.hpp"
-#include "runtime/state/machine.hpp"
-#include "runtime/state/placement.hpp"
-#include "runtime/words/reasons.hpp"
-#include "runtime/words/shown.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/tables/machine.hpp"
 
 namespace blixard::state::testing {
 

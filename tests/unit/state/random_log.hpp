@@ -10,9 +10,9 @@
 #include <random>
 #include <string>
 
-#include "messages/cluster.pb.h"
 #include "messages/entry.hpp"
-#include "runtime/state/machine.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/machine.hpp"
 #include "tests/unit/state/helpers.hpp"
 
 namespace blixard::state::testing {

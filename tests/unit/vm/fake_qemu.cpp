@@ -12,8 +12,8 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "runtime/guard/qmp.hpp"
-#include "runtime/guard/record.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
 
 namespace blixard::vm::test {
 namespace {

@@ -11,8 +11,8 @@
 #include <cstring>
 #include <memory>
 
-#include "messages/cluster.pb.h"
-#include "runtime/guard/guard.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/guard/process/guard.hpp"
 #include "runtime/vm/supervisor.hpp"
 #include "tests/unit/vm/fake_qemu.hpp"
 

@@ -4,10 +4,10 @@
 #include <filesystem>
 #include <future>
 
-#include "runtime/base/system.hpp"
-#include "runtime/guard/qmp.hpp"
-#include "runtime/guard/record.hpp"
-#include "runtime/vm/part_reports.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/vm_reports.hpp"
 #include "tests/unit/vm/support.hpp"
 
 namespace blixard::vm {

@@ -1,8 +1,8 @@
 // A supervisor with real guards and real processes in a directory of its own.
 #pragma once
 
-#include "runtime/base/system.hpp"
-#include "runtime/guard/record.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "runtime/vm/supervisor.hpp"
 #include "tests/unit/vm/support.hpp"
 

@@ -5,10 +5,10 @@
 #include <csignal>
 #include <cstdio>
 
-#include "runtime/base/system.hpp"
-#include "runtime/base/utf8.hpp"
-#include "runtime/guard/qmp.hpp"
-#include "runtime/guard/record.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
 #include "tests/unit/vm/supervised.hpp"
 
 namespace blixard::vm {

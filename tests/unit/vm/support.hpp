@@ -6,7 +6,7 @@
 #include <mutex>
 #include <vector>
 
-#include "messages/cluster.pb.h"
+#include "messages/schema/cluster.pb.h"
 #include "tests/unit/guard/support.hpp"
 
 namespace blixard::vm::test {

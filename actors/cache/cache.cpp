@@ -1,0 +1,241 @@
+#include "actors/cache/cache.hpp"
+
+#include <sys/random.h>
+
+#include <algorithm>
+#include <caf/event_based_actor.hpp>
+#include <span>
+
+#include "actors/frames.hpp"
+#include "actors/node_state/explanation.hpp"
+#include "actors/node_state/status.hpp"
+#include "actors/watchdog.hpp"
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/consensus/controllers/place_command.hpp"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+
+namespace blixard::actors {
+namespace {
+
+using metrics::metric;
+
+std::string drawn_uuid() {
+  std::string out(uuid_bytes, '\0');
+  CHECK_EQ(getrandom(out.data(), out.size(), 0), static_cast<ssize_t>(out.size()));
+  return out;
+}
+
+/// Writes down what speaks for and against every node, which for thousands takes milliseconds: not
+/// on the loop. Ends with that.
+class explainer final : public caf::event_based_actor {
+ public:
+  explainer(caf::actor_config& config, const links& to, complete_answer request,
+            std::shared_ptr<const state::ranking> found, state::eyes see)
+      : caf::event_based_actor(config),
+        to_(to),
+        request_(std::move(request)),
+        found_(std::move(found)),
+        see_(std::move(see)) {
+    set_exception_handler(must_not_throw("explaining"));
+  }
+
+  caf::behavior make_behavior() override {
+    auto& shown = *request_.partial->mutable_decision();
+    shown = found_->decision();
+    const auto& vm = *request_.explain;
+    if (shown.node() == 0) state::fix_as_pinned(*request_.inventory, vm, state::seat_of(vm), shown);
+    words::put_words(shown, state::names_of(*request_.inventory));
+    explain_as_seen(see_, *request_.inventory, vm, shown);
+    // Where it is, if it is anywhere; the candidates tell where it would go now.
+    if (request_.explain->node() != 0) shown.set_node(request_.explain->node());
+    post(to_.router,
+         answers{{{request_.from, answer_frame(request_.from.request, *request_.partial)}}});
+    return {};
+  }
+
+ private:
+  const links& to_;
+  complete_answer request_;
+  std::shared_ptr<const state::ranking> found_;
+  state::eyes see_;
+};
+
+frame_ptr command_frame(const pb::Command& c, const frame_header& header,
+                        const metrics::counter& encodes) {
+  auto h = header;
+  h.kind = frame_kind::command;
+  return frame::make(h, encode_command(c, encodes));
+}
+
+}  // namespace
+
+cache::cache(caf::actor_config& config, host* where, const links& to, shared_facts& facts)
+    : hosted(config, where),
+      to_(to),
+      facts_(facts),
+      inventory_(std::make_shared<state::inventory>()),
+      encodes_(facts.registry->counter<metric::raft_command_encodes>()) {
+  set_exception_handler(must_not_throw("cache"));
+  bind(*facts.registry, metrics::cache_name::summary, summaries_.stats());
+  bind(*facts.registry, metrics::cache_name::placement, placements_.stats());
+  bind(*facts.registry, metrics::cache_name::peer, peers_.stats());
+}
+
+void cache::bind(metrics::registry& r, metrics::cache_name name,
+                 const blixard::cache::cache_stats& s) {
+  const auto reader = [](const blixard::cache::stat& value) {
+    return [&value] { return static_cast<double>(value.get()); };
+  };
+  bindings_.push_back(r.bind<metric::cache_hits>(reader(s.hits), name));
+  bindings_.push_back(r.bind<metric::cache_renewals>(reader(s.renewals), name));
+  bindings_.push_back(r.bind<metric::cache_misses>(reader(s.misses), name));
+  bindings_.push_back(r.bind<metric::cache_waits>(reader(s.waited), name));
+  bindings_.push_back(r.bind<metric::cache_evictions>(reader(s.evictions), name));
+  bindings_.push_back(r.bind<metric::cache_invalidations>(reader(s.invalidations), name));
+  bindings_.push_back(r.bind<metric::cache_in_flight>(reader(s.in_flight), name));
+  bindings_.push_back(r.bind<metric::cache_entries>(reader(s.size), name));
+}
+
+cache::behavior_type cache::make_behavior() {
+  return {
+      [this](const plan_command& command) { plan(command); },
+      [this](const complete_answer& request) { complete(request); },
+      [this](const inventory_changed& change) { inventory_ = change.inventory; },
+      [this](const local_query& q) { stats(q); },
+      [this](const plan_found& found) { planned(found); },
+  };
+}
+
+// ---------------------------------------------------------------- placement
+
+void cache::decide(const inventory_ptr& in, const pb::VmSpec& spec,
+                   const state::plan_options& options, continuation then) {
+  const auto waiter = ++last_waiter_;
+  auto answer = placements_.ask(in, spec, options, waiter, net::monotonic_ns());
+  if (const auto* known = std::get_if<found_ptr>(&answer)) {
+    std::visit([&](const auto& r) { go_on(r, *known); }, then);
+    return;
+  }
+  waiting_.emplace(waiter, std::move(then));
+  if (auto* job = std::get_if<plan_job_ptr>(&answer))
+    send(to_.planner, plan_wanted{std::move(*job)});
+}
+
+void cache::planned(const plan_found& found) {
+  for (const auto waiter : placements_.finish(*found.job, found.found, net::monotonic_ns())) {
+    const auto node = waiting_.extract(waiter);
+    CHECK(!node.empty());
+    std::visit([&](const auto& r) { go_on(r, found.found); }, node.mapped());
+  }
+}
+
+void cache::plan(const plan_command& command) {
+  if (command.from.is_late(net::monotonic_ns())) return;
+  auto c = std::make_shared<pb::Command>();
+  if (!parse(*c, command.frame->body()) || c->op_case() != pb::Command::kVmCreate) {
+    send(to_.router, answers{{{command.from, error_answer(command.from.request,
+                                                          make_error(errc::invalid_argument,
+                                                                     "this command has no dry run"),
+                                                          facts_.self)}}});
+    return;
+  }
+  if (inventory_->level == 0 && !c->vm_create().spec().image().empty()) {
+    const auto why = make_error(errc::unsupported,
+                                "some members run an older version, which does not support images",
+                                "update them first: see `cluster status`");
+    send(to_.router,
+         answers{{{command.from, error_answer(command.from.request, why, facts_.self)}}});
+    return;
+  }
+  c->mutable_vm_create()->clear_decision();  // it is made here, whatever the client thinks
+  auto spec = c->vm_create().spec();
+  state::fill_defaults(spec);
+  // It is refused when it is applied, with the reason; a plan for it may take any time.
+  creation wanted{command.from, command.frame, std::move(c)};
+  if (!state::validate(spec, inventory_->level)) return go_on(wanted, nullptr);
+  decide(inventory_, spec, consensus::as_kept(), std::move(wanted));
+}
+
+/// Ids are drawn here in any case: with that of another tenant's disk a client would have its file.
+void cache::go_on(const creation& r, const found_ptr& found) {
+  auto& create = *r.command->mutable_vm_create();
+  if (found) *create.mutable_decision() = consensus::kept(found->decision());
+  create.set_uuid(drawn_uuid());
+  create.set_disk_id(drawn_uuid());
+  proposals out;
+  out.list.push_back({r.from, command_frame(*r.command, r.frame->header(), encodes_)});
+  send(to_.raft, std::move(out));
+}
+
+// ---------------------------------------------------------------- answers
+
+void cache::complete(const complete_answer& request) {
+  if (request.from.is_late(net::monotonic_ns())) return;
+  if (request.explain) {
+    const auto& vm = *request.explain;
+    const auto homes = state::homes_of(vm, *request.inventory);
+    decide(request.inventory, vm.spec(),
+           {.avoid = state::gave_up(vm), .homes = homes, .resident = state::seat_of(vm)}, request);
+    return;
+  }
+  auto& a = *request.partial;
+  const auto summary = summaries_.get(*request.inventory, node_id{}, net::monotonic_ns());
+  if (summary) {
+    auto& shown = *a.mutable_status()->mutable_summary();
+    auto whole = *summary;
+    // Node-state has counted who is healthy, and what they have, as this node sees them.
+    whole.set_nodes_healthy(shown.nodes_healthy());
+    *whole.mutable_total() = shown.total();
+    *whole.mutable_used() = shown.used();
+    shown = std::move(whole);
+  }
+  fill_links(*a.mutable_status());
+  send(to_.router, answers{{{request.from, answer_frame(request.from.request, a)}}});
+}
+
+void cache::go_on(const complete_answer& r, const found_ptr& found) {
+  system().spawn<explainer>(to_, r, found, look_around(facts_));
+}
+
+void cache::fill_links(pb::ClusterStatus& status) {
+  const auto now = net::monotonic_ns();
+  // A measurement is recorded once: what the router has not renewed grows old and is forgotten.
+  if (auto view = facts_.links.load(); view && view != recorded_links_) {
+    // Of a node that is no peer any more nothing is known.
+    if (recorded_links_)
+      for (const auto& old : recorded_links_->links)
+        if (std::ranges::none_of(view->links, [&](const auto& l) { return l.node == old.node; }))
+          peers_.invalidate(old.node);
+    for (const auto& l : view->links)
+      peers_.record(l.node, l.connected && !l.silent, l.rtt_us, now);
+    recorded_links_ = std::move(view);
+  }
+  for (auto& m : *status.mutable_members()) {
+    if (node_id{m.id()} == facts_.self) continue;
+    const auto* link = peers_.get(node_id{m.id()}, now);
+    m.set_quality(std::string{
+        to_string(link != nullptr ? link->quality : blixard::cache::link_quality::disconnected)});
+    m.set_rtt_us(link != nullptr ? link->rtt_us : 0);
+  }
+}
+
+void cache::stats(const local_query& q) {
+  pb::Answer a;
+  a.set_node(facts_.self.value());
+  a.set_term(facts_.flags->term().value());
+  a.set_index(facts_.flags->state().applied.value());
+  auto& out = *a.mutable_caches();
+  using blixard::cache::append_stats;
+  append_stats("summary", summaries_.stats(), summaries_.capacity(), out);
+  append_stats("placement", placements_.stats(), placements_.capacity(), out);
+  append_stats("peer", peers_.stats(), peers_.capacity(), out);
+  send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,98 @@
+#include "actors/host/consoles.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/guard/shared/console_input.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/vm/guest/guest_request.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::size_t piece_max_bytes = 64 * limits::KiB;  // beside heartbeats, on one connection
+constexpr std::size_t readers_max = 4096;
+constexpr std::uint32_t wait_max_ms = 30'000;
+
+}  // namespace
+
+std::string consoles::file_of(std::uint64_t vm, const char* name) const {
+  return supervisor_.directory_of(vm_id{vm}) + "/" + name;
+}
+
+void consoles::answer(const console_request& r, vm::console_bytes piece) const {
+  pb::Answer a;
+  a.set_index(r.index.value());
+  a.set_term(facts_.flags->term().value());
+  a.set_node(facts_.self.value());
+  a.mutable_console()->set_offset(piece.offset);
+  a.mutable_console()->set_data(std::move(piece.data));
+  caf::anon_send(to_.router, answers{{{r.from, answer_frame(r.from.request, a)}}});
+}
+
+void consoles::refuse(const console_request& r, const error& e) const {
+  caf::anon_send(to_.router, answers{{{r.from, error_answer(r.from.request, e, facts_.self)}}});
+}
+
+/// The supervisor answers from its own thread.
+void consoles::ask_guest(const console_request& r, pb::Query q) const {
+  const auto done = [router = to_.router, from = r.from, index = r.index,
+                     in_term = facts_.flags->term(),
+                     self = facts_.self](tl::expected<pb::Answer, error> result) {
+    pb::Answer a;
+    if (result) {
+      a = std::move(*result);
+    } else {
+      a.set_error(static_cast<std::uint32_t>(result.error().code));
+      a.set_message(result.error().message);
+      a.set_hint(result.error().hint);
+      a.set_retry_after_ms(result.error().retry_after_ms);
+    }
+    a.set_index(index.value());
+    a.set_term(in_term.value());
+    a.set_node(self.value());
+    caf::anon_send(router, answers{{{from, answer_frame(from.request, a)}}});
+  };
+  supervisor_.ask_guest(vm_id{r.vm}, {std::move(q), done});
+}
+
+void consoles::take(const console_request& r) {
+  const auto now = net::monotonic_ns();
+  pb::Query q;
+  if (r.from.is_late(now) || !parse(q, r.query->body())) return;
+  if (q.has_guest_exec() || q.has_guest_file() || q.has_screen()) return ask_guest(r, std::move(q));
+  if (q.has_console_write()) {
+    const auto typed = vm::type_into(file_of(r.vm, vm::name_of::typed), q.console_write().data());
+    return typed ? answer(r, {}) : refuse(r, typed.error());
+  }
+  const auto& wanted = q.console_read();
+  const auto file = file_of(r.vm, vm::name_of::console);
+  const auto seen = vm::console_mark_of(file);  // before it is read: what comes meanwhile is new
+  auto piece = wanted.back() != 0 ? vm::read_last_bytes(
+                                        file, std::min<std::size_t>(wanted.back(), piece_max_bytes))
+                                  : vm::read_bytes(file, wanted.offset(), piece_max_bytes);
+  if (!piece.data.empty() || wanted.wait_ms() == 0 || waiting_.size() >= readers_max)
+    return answer(r, std::move(piece));
+  const auto wait_ms = std::min(wanted.wait_ms(), wait_max_ms);
+  waiting_.push_back({r, piece.offset, now + wait_ms * std::uint64_t{1'000'000}, seen});
+}
+
+void consoles::look() {
+  const auto now = net::monotonic_ns();
+  std::erase_if(waiting_, [&](reader& w) {
+    if (w.asked.from.is_late(now)) return true;
+    const auto file = file_of(w.asked.vm, vm::name_of::console);
+    const auto seen = vm::console_mark_of(file);
+    if (seen == w.seen && now < w.until_ns) return false;
+    auto piece = vm::read_bytes(file, w.offset, piece_max_bytes);
+    w.seen = seen;
+    if (piece.data.empty() && now < w.until_ns) return false;
+    answer(w.asked, std::move(piece));
+    return true;
+  });
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,398 @@
+#include "actors/host/enrollment.hpp"
+
+#include <poll.h>
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+#include <vector>
+
+#include "actors/frames.hpp"
+#include "actors/watchdog.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/client/client.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+#include "runtime/net/tls/token.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/cluster/enrollment.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::uint64_t second_ns = 1'000'000'000;
+constexpr std::uint64_t dial_back_ns = 3 * second_ns;
+constexpr std::uint64_t rest_ns = 5 * second_ns;  // after a failure; between a witness's questions
+constexpr std::uint64_t sweep_every_ns = 60 * second_ns;
+constexpr std::uint32_t proposal_ms = 4000;
+constexpr std::uint32_t question_ms = 1000;
+constexpr std::uint64_t first_word_seconds = 3600;
+
+error error_in(const pb::Answer& a) {
+  return make_error(static_cast<errc>(a.error()), a.message(), a.hint());
+}
+
+net::authority newest_of(const state::rights_view& known) {
+  net::authority out;
+  known.authorities.for_each([&](const state::authority_table::item& i) {
+    out.key = i.message->key();
+    out.chain.insert(0, i.message->certificate());
+  });
+  return out;
+}
+
+pb::Command set_as_next(const state::rights_view& known, const net::authority& next) {
+  pb::Command c;
+  auto& row = *c.mutable_authority_set()->mutable_authority();
+  row.set_name(state::next_authority(known.authorities));
+  row.set_certificate(net::certificates_in(next.chain).front());
+  row.set_key(next.key);
+  return c;
+}
+
+bool has_authority(const std::string& chain, const std::string& as_in_words) {
+  const auto all = net::authorities_in(chain);
+  return std::ranges::find(all, as_in_words) != all.end();
+}
+
+std::optional<error> why_not_its_clock(std::int64_t its_ms, node_id self) {
+  const auto own_ms = unix_time_ms();
+  constexpr auto most = host_keeper::clock_off_max_ms;
+  if (its_ms >= own_ms - most && its_ms <= own_ms + most) return std::nullopt;
+  return make_error(errc::invalid_state,
+                    "the clock of this host says " + format_utc(its_ms) + ", and that of node " +
+                        to_string(self) + " says " + format_utc(own_ms),
+                    "set the clock that is wrong: timedatectl set-ntp true. The invitation was not "
+                    "used");
+}
+
+error not_reached(node_id self, const std::string& address, const std::string& why) {
+  return make_error(
+      errc::invalid_state,
+      "node " + to_string(self) + " cannot connect to this host at " + address + ": " + why,
+      "open that TCP port in the firewall, or name another address with --address. The invitation "
+      "was not used");
+}
+
+/// Begins to connect.
+tl::expected<unique_fd, error> dial_back(const std::string& address, const pb::Node& self) {
+  const auto no = [&](const std::string& why) {
+    return tl::unexpected(not_reached(node_id{self.id()}, address, why));
+  };
+  const auto where = net::address::parse(address);
+  if (!where || !net::can_be_dialled(*where)) return no("nobody can dial that address");
+  const auto own = net::address::parse(self.address());
+  if (net::is_loopback(*where) && own && !net::is_loopback(*own))
+    return no("other hosts cannot reach a loopback address");
+  auto fd = net::start_connect(*where);
+  if (!fd) return no(system_text(fd.error()));
+  return std::move(*fd);
+}
+
+/// A claim of its id would cut it off at once, and the others may have no majority without it.
+bool runs_as_member(const shared_facts& facts, const state::rights_view& known, node_id id) {
+  const auto* row = known.nodes->find(id);
+  const auto links = facts.links.load();
+  if (row == nullptr || row->facts->removed() || !links) return false;
+  return id == facts.self || std::ranges::any_of(links->links, [id](const auto& l) {
+           return l.node == id && l.connected && !l.silent;
+         });
+}
+
+}  // namespace
+
+host_keeper::host_keeper(caf::actor_config& config, const links& to, const shared_facts& facts)
+    : hosts_actor::base(config),
+      to_(to),
+      facts_(facts),
+      is_own_(facts.tls && facts.tls->files().of_cluster),
+      folder_(facts.data_dir),
+      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()),
+      invitation_(is_own_ ? folder_.invitation() : "") {
+  set_exception_handler(must_not_throw("hosts"));
+}
+
+host_keeper::behavior_type host_keeper::make_behavior() {
+  return {
+      [this](const local_query& q) { asked(q); },
+      [this](const local_answer& a) { heard(a); },
+      [this](tick_atom) { tick(); },
+  };
+}
+
+void host_keeper::asked(const local_query& l) {
+  if (l.from.is_late(net::monotonic_ns())) return;
+  pb::Query q;
+  CHECK(parse(q, l.query->body()));  // it was when it came
+  const auto known = facts_.rights.load();
+  std::optional<error> why;
+  if (!is_own_)
+    why = make_error(errc::invalid_state, "this cluster has no authority of its own",
+                     "`blixard init` makes a cluster that has one");
+  else if (!known || known->authorities.empty() || known->nodes->find(facts_.self) == nullptr)
+    why = make_error(errc::unavailable, "this node has not caught up with the cluster",
+                     "try again, or ask another node");
+  else if (q.has_rekey())
+    why = rekey(l.from);
+  else if (q.who().node() == 0)
+    why = take_newcomer(l.from, q);
+  else if (const auto& key = q.host_certificate().public_key();
+           known->noted_key(node_id{q.who().node()}) == net::hash_of_key(key))
+    admit(l.from, node_id{q.who().node()}, key);
+  else
+    why = make_error(errc::permission_denied, "a member gets a certificate only for its own key");
+  if (why) refuse(l.from, *why);
+}
+
+void host_keeper::tick() {
+  if (!is_own_) return;
+  look_at_newcomers(0);
+  const bool is_due = net::monotonic_ns() >= rests_until_ns_;
+  if (is_due && facts_.witness) ask_a_member();
+  // Until this life of the node is registered, its state may be older than DIR/tls.
+  if (is_due && facts_.registered.load(std::memory_order_acquire)) follow_state();
+  follow_certificate();
+}
+
+// ---------------------------------------------------------------- new hosts
+
+std::optional<error> host_keeper::take_newcomer(const origin& from, const pb::Query& q) {
+  const auto& wanted = q.host_certificate();
+  const auto known = facts_.rights.load();
+  if (auto why = why_not_its_clock(wanted.now_ms(), facts_.self)) return why;
+  pb::HostClaim claim;
+  claim.set_token(q.who().token());
+  claim.set_key(net::hash_of_key(wanted.public_key()));
+  claim.set_address(wanted.address());
+  claim.set_data_of(wanted.data_of());
+  if (auto why = state::why_not_claimed(*known, claim, unix_time_ms())) return why;
+  const auto& invitation = *known->tokens.find(std::string_view{claim.token()})->message;
+  const bool is_repeated = !invitation.key().empty();
+  if (const node_id id{invitation.host()}; !is_repeated && runs_as_member(facts_, *known, id))
+    return make_error(errc::conflict, "node " + to_string(id) + " is a member and is running",
+                      "stop it first, or: cluster remove " + to_string(id));
+  if (is_repeated || wanted.only_checks()) {
+    admit(from, node_id{is_repeated ? invitation.host() : 0}, wanted.public_key());
+    return std::nullopt;
+  }
+  if (const auto trial = newest_of(*known).certify(facts_.self, wanted.public_key()); !trial)
+    return trial.error();
+  if (newcomers_.contains(claim.token()) || newcomers_.size() >= newcomers_max) {
+    auto e = make_error(errc::overloaded, "this node is letting another host in", "try again");
+    e.retry_after_ms = 200;
+    return e;
+  }
+  auto fd = dial_back(wanted.address(), *known->nodes->find(facts_.self)->facts);
+  if (!fd) return fd.error();
+  newcomers_.emplace(q.who().token(), newcomer{from, std::move(claim), wanted.public_key(),
+                                               std::move(*fd), net::monotonic_ns() + dial_back_ns});
+  look_at_newcomers(2);  // in a LAN that is enough
+  return std::nullopt;
+}
+
+void host_keeper::look_at_newcomers(int wait_ms) {
+  for (auto it = newcomers_.begin(); it != newcomers_.end();) {
+    auto& n = it->second;
+    pollfd watched{.fd = n.dialled.get(), .events = POLLOUT, .revents = 0};
+    const bool is_decided = n.dialled && ::poll(&watched, 1, wait_ms) == 1;
+    if (!n.dialled || (!is_decided && net::monotonic_ns() < n.until_ns)) {
+      ++it;
+    } else if (const int why = is_decided ? net::connect_result(watched.fd) : ETIMEDOUT; why != 0) {
+      refuse(n.from, not_reached(facts_.self, n.claim.address(), system_text(why)));
+      it = newcomers_.erase(it);
+    } else {
+      n.dialled.reset();
+      claim(n);
+      ++it;
+    }
+  }
+}
+
+void host_keeper::claim(const newcomer& n) {
+  pb::Command c;
+  *c.mutable_host_claim() = n.claim;
+  propose(std::move(c), [this, token = n.claim.token()](const pb::Answer& a) {
+    const auto taken = newcomers_.extract(token);
+    const auto& host = taken.mapped();
+    if (a.tokens().items().empty()) return refuse(host.from, error_in(a));
+    const node_id id{a.tokens().items(0).host()};
+    spdlog::info("the host at {} is node {}, by invitation {}", host.claim.address(), id.value(),
+                 token);
+    admit(host.from, id, host.public_key);
+  });
+}
+
+/// `id` 0: it only hears which cluster this is.
+void host_keeper::admit(const origin& from, node_id id, const std::string& public_key) {
+  const auto known = facts_.rights.load();
+  pb::Answer a;
+  auto& admission = *a.mutable_admission();
+  admission.set_cluster_id(facts_.cluster.value());
+  if (!id) return answer(from, std::move(a));
+  const auto by = newest_of(*known);
+  const auto certificate = by.certify(id, public_key);
+  if (!certificate) return refuse(from, certificate.error());
+  admission.set_node(id.value());
+  admission.set_certificate(*certificate);
+  admission.set_authorities(by.chain);
+  admission.add_members(known->nodes->find(facts_.self)->facts->address());
+  known->nodes->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+    // A witness never registers, so it is not among these.
+    if (n.id != facts_.self && n.id != id && state::is_healthy(*n.facts) && !n.facts->removed())
+      admission.add_members(n.facts->address());
+    return static_cast<std::size_t>(admission.members_size()) < net::word::addresses_max;
+  });
+  answer(from, std::move(a));
+}
+
+// ---------------------------------------------------------------- authorities
+
+std::optional<error> host_keeper::rekey(const origin& from) {
+  if (rekeying_)
+    return make_error(errc::conflict, "this node is making a new authority already", "try again");
+  const auto known = facts_.rights.load();
+  const auto next = newest_of(*known).next(net::new_key());
+  if (!next) return next.error();
+  rekeying_ = rekeying{from, net::authorities_in(next->chain).front(), 0};
+  propose(set_as_next(*known, *next), [this](const pb::Answer& a) {
+    if (a.error() != 0) return refuse(std::exchange(rekeying_, std::nullopt)->from, error_in(a));
+    rekeying_->until_ns = net::monotonic_ns() + rest_ns;
+  });
+  return std::nullopt;
+}
+
+void host_keeper::follow_state() {
+  const auto known = facts_.rights.load();
+  if (!known || known->nodes->level < state::rights_level || !proposed_.empty()) return;
+  const auto raft = facts_.raft.load();
+  const bool is_alone = raft && raft->conf.voters == std::vector{facts_.self} &&
+                        raft->conf.learners.empty() && !raft->conf.joint();
+  if (known->authorities.empty() ||
+      (is_alone && known->noted_key(facts_.self) != facts_.tls->key()))
+    return propose_own_key(*known);
+  if (const auto after = state::next_authority(known->authorities); after != adopted_) {
+    if (const auto kept = folder_.adopt(newest_of(*known), facts_.self); !kept)
+      return worry("the cluster's newest authority cannot be kept: " + kept.error().message);
+    adopted_ = after;
+  }
+  if (!invitation_.empty()) return propose_invitation();
+  const auto now = net::monotonic_ns();
+  if (!facts_.flags->is_leader() || now - swept_ns_ < sweep_every_ns) return;
+  const auto ended = state::ended_claims(*known, unix_time_ms());
+  if (ended.size() < 2) swept_ns_ = now;
+  if (ended.empty()) return;
+  pb::Command c;
+  c.set_token_revoke(ended.front());
+  propose(std::move(c), [](const pb::Answer&) {});
+}
+
+/// After `init` and `restore`. A node that is alone may also have lost its files, and has nobody to
+/// invite it: then `init` has made new ones, and the authority of the state signs that one.
+void host_keeper::propose_own_key(const state::rights_view& known) {
+  auto own = folder_.signer();
+  if (own && !known.authorities.empty()) {
+    const auto former = newest_of(known);
+    const bool is_known = has_authority(former.chain, net::authorities_in(own->chain).front());
+    own = former.next(is_known ? net::new_key() : own->key);
+  }
+  if (!own) return worry("this node has no authority for its cluster: " + own.error().message);
+  auto c = set_as_next(known, *own);
+  c.mutable_authority_set()->set_node(facts_.self.value());
+  c.mutable_authority_set()->set_key(facts_.tls->key());
+  c.mutable_authority_set()->set_locks(known.names.empty());  // those of a backup stay as they are
+  propose(std::move(c), [this](const pb::Answer& a) {
+    if (a.error() != 0) return worry("the cluster has not taken its authority: " + a.message());
+    spdlog::info("the cluster has its own authority, and signs the certificates of its nodes");
+  });
+}
+
+void host_keeper::propose_invitation() {
+  pb::Command c;
+  c.mutable_token_create()->set_hash(net::hash_of_secret(invitation_));
+  c.mutable_token_create()->set_lasts_seconds(first_word_seconds);
+  propose(std::move(c), [this](const pb::Answer& a) {
+    if (a.error() != 0 && static_cast<errc>(a.error()) != errc::already_exists)
+      return worry("the cluster has not taken its first invitation: " + a.message());
+    folder_.drop_invitation();
+    invitation_.clear();
+  });
+}
+
+void host_keeper::ask_a_member() {
+  const auto links = facts_.links.load();
+  const auto key = folder_.public_key();
+  if (!links || !key) return;
+  std::vector<endpoint> members;
+  for (const auto& l : links->links)
+    if (const auto where = parse_endpoint(l.where.to_string()); where && l.connected)
+      members.push_back(*where);
+  if (members.empty()) return;
+  rests_until_ns_ = net::monotonic_ns() + rest_ns;
+  client::client member{{.addresses = {members[members_asked_++ % members.size()]},
+                         .cluster = facts_.cluster,
+                         .tls = facts_.tls}};
+  pb::Query q;
+  q.mutable_host_certificate()->set_public_key(*key);
+  pb::Answer a;
+  member.submit({.kind = frame_kind::local, .body = to_slice(q), .timeout_ms = question_ms},
+                [&](const repl::reply& reply) {
+                  if (reply) (void)a.ParseFromArray(reply->data(), static_cast<int>(reply->size()));
+                });
+  while (member.outstanding() > 0) member.poll(static_cast<int>(question_ms));
+  // Only forwards: that member may be behind.
+  const auto theirs = net::authorities_in(a.admission().authorities());
+  if (theirs.empty() || theirs.front() == facts_.tls->authority() ||
+      !has_authority(a.admission().authorities(), facts_.tls->authority()))
+    return;
+  if (const auto kept = folder_.take(a.admission().certificate()); !kept)
+    worry("this node's new certificate cannot be kept: " + kept.error().message);
+}
+
+/// The transport reads the files anew by itself. A word that is made after `cluster rekey` has
+/// ended names the new authority.
+void host_keeper::follow_certificate() {
+  const auto in_use = facts_.tls->authority();
+  if (in_use != shown_ && folder_.trust_newest()) shown_ = in_use;
+  if (!rekeying_ || rekeying_->until_ns == 0) return;
+  if (in_use != rekeying_->authority && net::monotonic_ns() < rekeying_->until_ns) return;
+  pb::Answer a;
+  a.mutable_done();
+  answer(std::exchange(rekeying_, std::nullopt)->from, std::move(a));
+}
+
+// ---------------------------------------------------------------- messages
+
+void host_keeper::propose(pb::Command command, heard_fn then) {
+  command.set_time_ms(unix_time_ms());
+  last_request_ = last_request_.next();
+  proposed_.emplace(last_request_, std::move(then));
+  const frame_header head{
+      .kind = frame_kind::command, .deadline_ms = proposal_ms, .request = last_request_};
+  send(to_.router, local_request{frame::make(head, encode_command(command, encodes_)),
+                                 caf::actor_cast<caf::strong_actor_ptr>(this)});
+}
+
+void host_keeper::heard(const local_answer& a) {
+  pb::Answer result;
+  if (!parse(result, a.frame->body())) result.set_error(static_cast<std::uint32_t>(errc::internal));
+  if (const auto waits = proposed_.extract(a.request); !waits.empty()) waits.mapped()(result);
+}
+
+void host_keeper::answer(const origin& to, pb::Answer a) {
+  a.set_node(facts_.self.value());
+  send(to_.router, answers{{{to, answer_frame(to.request, a)}}});
+}
+
+void host_keeper::refuse(const origin& to, const error& why) {
+  send(to_.router, answers{{{to, error_answer(to.request, why, facts_.self)}}});
+}
+
+void host_keeper::worry(const std::string& why) {
+  rests_until_ns_ = net::monotonic_ns() + rest_ns;
+  if (std::exchange(worry_, why) != why) spdlog::warn("{}", why);
+}
+
+}  // namespace blixard::actors

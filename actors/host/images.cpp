@@ -1,0 +1,218 @@
+#include "actors/host/images.hpp"
+
+#include <algorithm>
+#include <caf/actor_system.hpp>
+#include <caf/event_based_actor.hpp>
+#include <caf/send.hpp>
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/watchdog.hpp"
+#include "runtime/images/chunk.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::uint64_t look_every_ns = 1'000'000'000;
+constexpr std::uint32_t deadline_ms = 5000;
+/// Of pieces of files, as nodes ask for them and as many as they have under way, and as others do.
+constexpr routing::buffer_classes piece_buffers{
+    {{4 * limits::KiB, 0, 4},
+     {images::piece_head_max + images::fetched_bytes, 0, images::fetched_at_once},
+     {images::piece_head_max + images::piece_bytes, 0, 2}}};
+
+pb::Answer answer_in(const local_answer& a) {
+  pb::Answer result;
+  if (!parse(result, a.frame->body())) result.set_error(static_cast<std::uint32_t>(errc::internal));
+  return result;
+}
+
+}  // namespace
+
+// Only the router knows the actor that hears the answer: it ends when the router lets go of it.
+void look_up(const links& to, const pb::Query& q, std::function<void(const pb::Answer&)> done) {
+  const auto hears = to.router->home_system().spawn([done = std::move(done)]() -> caf::behavior {
+    return {[done](const local_answer& a) { done(answer_in(a)); }};
+  });
+  const frame_header header{
+      .kind = frame_kind::query, .deadline_ms = deadline_ms, .request = request_id{1}};
+  caf::anon_send(to.router, local_request{frame::make(header, to_slice(q)),
+                                          caf::actor_cast<caf::strong_actor_ptr>(hears)});
+}
+
+image_manager::image_manager(caf::actor_config& config, const links& to, shared_facts& facts,
+                             images::stock& stock)
+    : images_actor::base(config),
+      to_(to),
+      facts_(facts),
+      stock_(stock),
+      pieces_(piece_buffers),
+      encodes_(facts.registry->counter<metrics::metric::raft_command_encodes>()) {
+  set_exception_handler(must_not_throw("images"));
+}
+
+image_manager::behavior_type image_manager::make_behavior() {
+  return {
+      [this](const local_query& q) { answer(q); },
+      [this](const image_command& c) { propose(c); },
+      [this](const local_answer& a) { heard(a); },
+      [this](tick_atom) { tick(); },
+  };
+}
+
+void image_manager::answer(const local_query& q) {
+  if (q.from.is_late(net::monotonic_ns())) return;
+  pb::Query query;
+  CHECK(parse(query, q.query->body()));  // it was when it came
+  const auto known = facts_.rights.load();
+  const auto has = known ? known->of(query.who()) : state::rights{};
+  if (!stock_.is_open_to(query, [&](std::string_view tenant) { return has.changes(tenant); })) {
+    const auto why = make_error(
+        errc::permission_denied,
+        state::name_of(query.who()) + " is no operator of the tenant that this work is for",
+        "see `whoami`");
+    send(to_.router, answers{{{q.from, error_answer(q.from.request, why, facts_.self)}}});
+    return;
+  }
+  if (query.has_file_read()) {
+    const auto bytes = std::min<std::size_t>(query.file_read().bytes(), images::piece_bytes);
+    auto piece = stock_.read(query.file_read(), pieces_.acquire(images::piece_head_max + bytes));
+    stock_.was_read(query.file_read());
+    send(to_.router, answers{{{q.from, frame::make({.kind = frame_kind::answer,
+                                                    .cls = priority::normal,
+                                                    .request = q.from.request},
+                                                   std::move(piece))}}});
+    return;
+  }
+  open_tasks();
+  auto a = stock_.answer(query);
+  a.set_node(facts_.self.value());
+  send(to_.router, answers{{{q.from, answer_frame(q.from.request, a)}}});
+  if (query.has_job_start()) tell_of_tasks();  // a short job waits for the answer
+}
+
+request_id image_manager::ask(frame_kind kind, slice body) {
+  last_request_ = last_request_.next();
+  send(to_.router,
+       local_request{
+           frame::make({.kind = kind, .deadline_ms = deadline_ms, .request = last_request_},
+                       std::move(body)),
+           caf::actor_cast<caf::strong_actor_ptr>(this)});
+  return last_request_;
+}
+
+void image_manager::propose(const image_command& c) {
+  if (facts_.level.load(std::memory_order_relaxed) == 0) {
+    pb::Answer unknown;
+    unknown.set_error(static_cast<std::uint32_t>(errc::unsupported));
+    unknown.set_message("some members run an older version, which does not support images");
+    unknown.set_hint("update them first: see `cluster status`");
+    if (c.done) c.done(unknown);
+    return;
+  }
+  pb::Command command = *c.command;
+  command.set_time_ms(unix_time_ms());
+  proposed_[ask(frame_kind::command, encode_command(command, encodes_))] = c.done;
+}
+
+void image_manager::heard(const local_answer& a) {
+  const auto result = answer_in(a);
+  if (a.request == looking_) return take_page(result);
+  const auto asked = proposed_.extract(a.request);
+  if (!asked.empty() && asked.mapped()) asked.mapped()(result);
+}
+
+// ---------------------------------------------------------------- what the cluster knows
+
+void image_manager::tick() {
+  const auto now = net::monotonic_ns();
+  const bool due = now - looked_ns_ >= look_every_ns;
+  if (!facts_.witness && !looking_ && (due || stock_.is_curious())) look();
+  const bool was_answered = proposed_.empty();
+  open_tasks();
+  tell_of_tasks();
+  look_at_tasks();
+  if (!due) return;
+  looked_ns_ = now;
+  stock_.tick();
+  if (!facts_.registered.load(std::memory_order_acquire) || !was_answered) return;
+  if (auto news = stock_.news(); news && pace_.admits(*news, now))
+    propose({std::make_shared<const pb::Command>(std::move(*news)), nullptr});
+}
+
+void image_manager::open_tasks() {
+  if (facts_.level.load(std::memory_order_relaxed) >= state::tasks_level) stock_.tasks().open();
+}
+
+void image_manager::tell_of_tasks() {
+  auto& board = stock_.tasks();
+  if (incarnation_ == 0) return;
+  const auto due = [this](images::own_tasks& all) {
+    return all.due(incarnation_, net::monotonic_ns());
+  };
+  for (const auto& word : board.with(due))
+    propose(
+        {std::make_shared<const pb::Command>(word.command), [&board, word](const pb::Answer& a) {
+           board.with([&](images::own_tasks& all) { all.answered(word, a, net::monotonic_ns()); });
+         }});
+}
+
+void image_manager::look_at_tasks() {
+  const auto is_curious = [](const images::own_tasks& all) { return all.is_curious(); };
+  if (looks_at_tasks_ || !stock_.tasks().with(is_curious)) return;
+  looks_at_tasks_ = true;
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_task_list()->set_node(facts_.self.value());
+  q.mutable_task_list()->set_only_jobs(true);
+  proposed_[ask(frame_kind::local, to_slice(q))] = [this](const pb::Answer& a) {
+    looks_at_tasks_ = false;
+    if (a.error() != 0) return;
+    stock_.tasks().with(
+        [&](images::own_tasks& all) { all.learn(log_index{a.index()}, a.tasks()); });
+  };
+}
+
+void image_manager::look() {
+  const auto applied = facts_.flags->state().applied;
+  const bool registered = facts_.registered.load(std::memory_order_acquire);
+  if (applied == seen_ && registered == was_registered_) return;
+  seen_ = applied;
+  was_registered_ = registered;
+  images_.clear();
+  nodes_.clear();
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_image_list();
+  looking_ = ask(frame_kind::local, to_slice(q));
+}
+
+/// All pages of images, then all of nodes.
+void image_manager::take_page(const pb::Answer& page) {
+  looking_ = {};
+  if (page.error() != 0) {
+    seen_ = {};
+    return;
+  }
+  pb::Query q;
+  q.set_stale(true);
+  if (page.has_images()) {
+    images_.insert(images_.end(), page.images().items().begin(), page.images().items().end());
+    if (page.images().next().empty())
+      q.mutable_node_list();
+    else
+      q.mutable_image_list()->set_after(page.images().next());
+  } else {
+    nodes_.insert(nodes_.end(), page.nodes().nodes().begin(), page.nodes().nodes().end());
+    for (const auto& node : page.nodes().nodes())
+      if (node.id() == facts_.self.value()) incarnation_ = was_registered_ ? node.incarnation() : 0;
+    if (page.nodes().next() == 0) return stock_.learn(images_, nodes_, was_registered_);
+    q.mutable_node_list()->set_after(page.nodes().next());
+  }
+  looking_ = ask(frame_kind::local, to_slice(q));
+}
+
+}  // namespace blixard::actors

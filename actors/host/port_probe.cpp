@@ -1,0 +1,32 @@
+#include "actors/host/port_probe.hpp"
+
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/post.hpp"
+#include "actors/watchdog.hpp"
+#include "runtime/network/host/host_network.hpp"
+
+namespace blixard::actors {
+
+port_probe::port_probe(caf::actor_config& config, const links& to, const network::host_network& by,
+                       origin from, pb::Answer answer, target at,
+                       std::shared_ptr<std::atomic<int>> busy)
+    : caf::event_based_actor(config),
+      to_(to),
+      by_(by),
+      from_(from),
+      answer_(std::move(answer)),
+      at_(at),
+      busy_(std::move(busy)) {
+  set_exception_handler(must_not_throw("trying a VM's port"));
+}
+
+caf::behavior port_probe::make_behavior() {
+  answer_.mutable_lines()->add_lines(std::string{by_.probe_port(at_.address, at_.port)});
+  busy_->fetch_sub(1, std::memory_order_relaxed);
+  post(to_.router, answers{{{from_, answer_frame(from_.request, answer_)}}});
+  return {};
+}
+
+}  // namespace blixard::actors

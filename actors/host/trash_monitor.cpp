@@ -1,0 +1,108 @@
+#include "actors/host/trash_monitor.hpp"
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/trash.hpp"
+#include "messages/domain/verification.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/state/core/vm_files.hpp"
+
+namespace blixard::actors {
+
+kept_data::kept_data(const shared_facts& facts, vm::supervisor& supervisor)
+    : facts_(facts),
+      supervisor_(supervisor),
+      verifications_(facts.registry->counter<metrics::metric::vm_verifications>()),
+      copies_differing_(facts.registry->gauge<metrics::metric::vm_copies_differing>()),
+      trash_bytes_(facts.registry->gauge<metrics::metric::vm_trash>()),
+      moves_arrived_(facts.registry->counter<metrics::metric::vm_moves_arrived>()),
+      moves_failed_(facts.registry->counter<metrics::metric::vm_moves_failed>()),
+      standstill_(facts.registry->histogram<metrics::metric::vm_move_standstill>()) {}
+
+void kept_data::node_is(const pb::Node& node) {
+  const auto text = [this](const std::string& id) {
+    return id.empty() ? id : uuid_text(state::id_of_removal(id, facts_.cluster));
+  };
+  std::vector<vm::trashed_files> all;
+  all.reserve(static_cast<std::size_t>(node.trash_size()));
+  for (const auto& files : node.trash()) {
+    vm::trashed_files one{
+        .key = files.key(), .vm = vm_id{files.vm()}, .folder = text(files.folder())};
+    for (const auto& id : files.disks()) one.disks.push_back(text(id));
+    for (const auto& id : files.needed()) one.needed.push_back(text(id));
+    all.push_back(std::move(one));
+  }
+  supervisor_.trash_is(std::move(all));
+  trash_bytes_.set(trash_bytes_of(node));
+}
+
+/// By the node that has the VM when its move has ended.
+void kept_data::count_move(vm_id id, const pb::Vm* vm) {
+  const auto was = moving_.extract(id);
+  if (vm == nullptr) return;
+  if (vm->has_arrival())
+    moving_[id] = vm->arrival().moved().index();
+  else if (vm->has_move())
+    moving_[id] = vm->move().index();
+  if (was.empty() || was.mapped() != vm->moved().index()) return;
+  if (vm->moved().outcome() != pb::Moved::ARRIVED) return moves_failed_.add();
+  moves_arrived_.add();
+  standstill_.observe(vm->moved().still_ms() * 1'000'000);
+}
+
+void kept_data::vm_is(vm_id id, const pb::Vm* vm) {
+  count_move(id, vm);
+  const auto was = verifying_.extract(id);
+  if (vm != nullptr && !was.empty() && was.mapped() == vm->verified().id()) verifications_.add();
+  if (vm != nullptr && vm->has_verifying()) verifying_[id] = vm->verifying().id();
+  if (vm != nullptr && needs_attention(*vm))
+    differing_.insert(id);
+  else
+    differing_.erase(id);
+  copies_differing_.set(differing_.size());
+}
+
+void kept_data::forget_vms() {
+  verifying_.clear();
+  moving_.clear();
+  differing_.clear();
+  copies_differing_.set(differing_.size());
+}
+
+void kept_data::add_news(const vm::kept_files& found, const pb::Node& node, pb::NodeFiles& to) {
+  std::map<std::string_view, const vm::trash_seen*> by_key;
+  for (const auto& one : found.trash) by_key[one.key] = &one;
+  for (const auto& known : node.trash()) {
+    const auto it = by_key.find(known.key());
+    if (it == by_key.end()) continue;
+    const auto seen = it->second->whole ? pb::TrashedFiles::THERE : pb::TrashedFiles::MISSING;
+    if (seen == known.seen() && it->second->bytes == known.bytes()) continue;
+    auto& news = *to.add_trash();
+    news.set_key(known.key());
+    news.set_seen(seen);
+    news.set_bytes(it->second->bytes);
+  }
+}
+
+/// One at a time: the next one only when the files of the last one are gone, and that was too
+/// little.
+std::optional<pb::Command> kept_data::room_wanted(const vm::kept_files& found,
+                                                  const pb::Node& node) {
+  if (!found.needs_room || !node.removals().empty()) return std::nullopt;
+  const auto* oldest = first_to_go(node);
+  const bool is_current = std::ranges::equal(found.trash, node.trash(), {}, &vm::trash_seen::key,
+                                             &pb::TrashedFiles::key);
+  if (oldest == nullptr || !is_current) return std::nullopt;
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  c.mutable_trash_expire()->set_key(oldest->key());
+  c.mutable_trash_expire()->set_room(node.id());
+  return c;
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,438 @@
+#include "actors/host/vm.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "actors/frames.hpp"
+#include "actors/host/remote_console.hpp"
+#include "actors/watchdog.hpp"
+#include "messages/domain/vm_incoming.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/state/core/inventory.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/vm/host/host.hpp"
+
+namespace blixard::actors {
+namespace {
+
+using metrics::metric;
+using metrics::vm_operation;
+
+constexpr std::size_t reports_per_command = 256;
+constexpr std::uint32_t report_deadline_ms = 3000;
+constexpr std::uint64_t files_again_ns = 3'000'000'000;
+constexpr std::uint64_t ns_per_s = 1'000'000'000;
+constexpr std::uint64_t host_again_ns = 2'000'000'000;
+
+}  // namespace
+
+vm_manager::vm_manager(caf::actor_config& config, const links& to, shared_facts& facts,
+                       vm::supervisor& supervisor, vm::lease_page lease)
+    : vm_actor::base(config),
+      to_(to),
+      facts_(facts),
+      supervisor_(supervisor),
+      lease_(std::move(lease)),
+      own_({.usual_ns = to_ns(limits::lease_duration),
+            .renew_ns = to_ns(limits::lease_renew_every)}),
+      consoles_(to, facts, supervisor),
+      resting_(facts, supervisor),
+      kept_(facts, supervisor),
+      encodes_(facts.registry->counter<metric::raft_command_encodes>()),
+      lease_remaining_(facts.registry->gauge<metric::vm_lease_remaining>()),
+      unwell_count_(facts.registry->gauge<metric::vm_unwell>()),
+      suspended_count_(facts.registry->gauge<metric::vm_suspended>()),
+      suspended_bytes_(facts.registry->gauge<metric::vm_suspended_bytes>()) {
+  set_exception_handler(must_not_throw("vm"));
+  auto& r = *facts.registry;
+  for (int p = 0; p < pb::Phase_ARRAYSIZE; ++p)
+    by_phase_.push_back(r.gauge<metric::vm_local>(static_cast<pb::Phase>(p)));
+  for (unsigned o = 0; o <= static_cast<unsigned>(vm_operation::adopt); ++o) {
+    durations_.push_back(r.histogram<metric::vm_operation_duration>(static_cast<vm_operation>(o)));
+    failures_.push_back(r.counter<metric::vm_operation_failures>(static_cast<vm_operation>(o)));
+  }
+  bind(r);
+  look_at_host();
+  show_lease();
+}
+
+void vm_manager::bind(metrics::registry& r) {
+  const auto counted = [&]<metric M>(std::uint64_t vm::supervisor_stats::*what) {
+    bindings_.push_back(
+        r.bind<M>([this, what] { return static_cast<double>(supervisor_.stats().*what); }));
+  };
+  counted.operator()<metric::vm_starts>(&vm::supervisor_stats::starts);
+  counted.operator()<metric::vm_restarts>(&vm::supervisor_stats::restarts);
+  counted.operator()<metric::vm_crashes>(&vm::supervisor_stats::crashes);
+  counted.operator()<metric::vm_adopted>(&vm::supervisor_stats::adopted);
+  counted.operator()<metric::vm_lease_kills>(&vm::supervisor_stats::lease_kills);
+  counted.operator()<metric::vm_qmp_timeouts>(&vm::supervisor_stats::qmp_timeouts);
+}
+
+vm_manager::behavior_type vm_manager::make_behavior() {
+  return {
+      [this](const vm_update& u) { update(u); },
+      [this](const vm_sync& all) { sync(all); },
+      [this](const vm_observed& o) { observe(o); },
+      [this](const copies_wished& w) { carry(w); },
+      [this](const disk_copied& d) { resting_.tried(d.what, d.unfit); },
+      [this](const logs_request& r) { logs(r); },
+      [this](const console_request& r) {
+        consoles_.take(r);
+        look_at_consoles();
+      },
+      [this](look_atom) {
+        looks_again_ = false;
+        look_at_consoles();
+      },
+      [this](const lease_granted& g) { granted(g); },
+      [this](const local_answer& a) { acknowledged(a); },
+      [this](pause_atom) { hold_longer(); },
+      [this](tick_atom) { tick(); },
+      [](const heartbeat& h) { beat(h); },
+  };
+}
+
+// ---------------------------------------------------------------- desired state
+
+/// With where its disks' copies are, and where it goes. One that is another node's is to come here.
+void vm_manager::want(const std::shared_ptr<const pb::Vm>& vm) {
+  const vm_id id{vm->id()};
+  std::vector<std::uint64_t> others;
+  if (is_copied(*vm))
+    for (const auto& copy : vm->disks(0).copies()) others.push_back(copy.node());
+  if (vm->move_to() != 0) others.push_back(vm->move_to());
+  copies::node_addresses where;
+  for (const auto node : others)
+    if (const auto* n = nodes_ ? nodes_->find(node_id{node}) : nullptr)
+      where[n->id] = n->facts->address();
+  copied_.erase(id);
+  if (!others.empty()) copied_[id] = vm;
+  if (assigned_.contains(id))
+    supervisor_.set_desired(vm, std::move(where));
+  else
+    supervisor_.expect(id, vm, std::move(where));
+}
+
+/// A node may have moved to another address: guards have to find it.
+void vm_manager::learn_addresses(std::shared_ptr<const state::inventory> nodes) {
+  if (!nodes) return;
+  nodes_ = std::move(nodes);
+  const auto all = copied_;
+  for (const auto& [id, vm] : all) want(vm);
+}
+
+/// Its disks that are here though it is not.
+std::set<std::string> vm_manager::copies_of(const pb::Vm* vm) const {
+  std::set<std::string> ids;
+  if (vm == nullptr || vm->node() == facts_.self.value() || copy_on(*vm, facts_.self) == nullptr)
+    return ids;
+  for (const auto& disk : vm->disks()) ids.insert(uuid_text(disk.id()));
+  return ids;
+}
+
+void vm_manager::update(const vm_update& u) {
+  if (u.nodes) own_.usual_is(u.usual_lease_s * ns_per_s);
+  learn_addresses(u.nodes);
+  resting_.update(u);
+  if (u.node) kept_.node_is(*u.node);  // first: what goes to the trash is never set aside
+  for (const auto& one : u.list) {
+    const vm_id id{one.id};
+    supervisor_.copies_are(id, copies_of(one.vm.get()));
+    kept_.vm_is(id, one.assigned ? one.vm.get() : nullptr);
+    if (one.assigned) {
+      assigned_.insert(id);
+      operations_.wanted(*one.vm, false, net::monotonic_ns());
+      want(one.vm);
+      continue;
+    }
+    const bool was_known = copied_.erase(id) != 0;
+    if (assigned_.erase(id) != 0) {
+      supervisor_.forget(id);
+      unacknowledged_.erase(id);
+    }
+    if (one.vm && comes_to(*one.vm, facts_.self))
+      want(one.vm);
+    else if (was_known)
+      supervisor_.expect(id, nullptr);
+  }
+  if (u.node) take_removals(*(node_ = u.node));
+}
+
+void vm_manager::sync(const vm_sync& all) {
+  assigned_.clear();
+  copied_.clear();
+  supervisor_.copies_are({});  // an update with them comes next
+  resting_.clear();
+  kept_.forget_vms();
+  if (all.node) kept_.node_is(*all.node);
+  for (const auto& vm : all.list) kept_.vm_is(vm_id{vm->id()}, vm.get());
+  learn_addresses(all.nodes);
+  for (const auto& vm : all.list) assigned_.insert(vm_id{vm->id()});
+  const auto found = supervisor_.held();
+  // Nothing is taken from a life that was not declared down.
+  const bool same_life = own_.incarnation() == all.incarnation && !own_.has_strangers();
+  const bool still_runs = same_life || found.empty() || lease_.valid_at(vm::boottime_ns());
+  vm::supervisor::placements own;
+  for (const auto& vm : all.list) own[vm_id{vm->id()}] = vm->placed_index();
+  supervisor_.retain(std::move(own), !still_runs);
+  for (const auto& vm : all.list) {
+    operations_.wanted(*vm, found.contains(vm_id{vm->id()}), net::monotonic_ns());
+    want(vm);
+  }
+  if (all.node) take_removals(*(node_ = all.node));
+  own_.usual_is(all.usual_lease_s * ns_per_s);
+  own_.begin(all.incarnation, still_runs);
+  tick();
+}
+
+// ---------------------------------------------------------------- reports
+
+void vm_manager::observe(const vm_observed& o) {
+  const vm_id id{o.report->vm()};
+  account(o.report);
+  unacknowledged_[id] = o.report;
+  report();
+}
+
+/// A wish that is lost on the way is wished for again; one that comes too late is refused.
+void vm_manager::carry(const copies_wished& w) {
+  if (own_.incarnation() == 0 || !assigned_.contains(w.vm)) return;
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  *c.mutable_copies_change() = copies::change_of(w.wish, w.vm, facts_.self);
+  say(c);
+}
+
+void vm_manager::report() {
+  if (unacknowledged_.empty() || in_flight_request_ || own_.incarnation() == 0) return;
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  auto& list = *c.mutable_vm_report();
+  list.set_node(facts_.self.value());
+  const auto now = net::monotonic_ns();
+  for (auto it = unacknowledged_.begin();
+       it != unacknowledged_.end() && in_flight_.size() < reports_per_command;) {
+    const auto next = it++;
+    if (!pace_.admits(*next->second, now)) continue;
+    *list.add_vms() = *next->second;
+    in_flight_.insert(unacknowledged_.extract(next));
+  }
+  if (!in_flight_.empty()) in_flight_request_ = propose(c);
+}
+
+/// Whoever wants to say it says it again, as where it is lost.
+void vm_manager::say(const pb::Command& c) {
+  if (pace_.admits(c, net::monotonic_ns())) propose(c);
+}
+
+request_id vm_manager::propose(const pb::Command& c) {
+  last_request_ = last_request_.next();
+  send(to_.router, local_request{frame::make({.kind = frame_kind::command,
+                                              .deadline_ms = report_deadline_ms,
+                                              .request = last_request_},
+                                             encode_command(c, encodes_)),
+                                 caf::actor_cast<caf::strong_actor_ptr>(this)});
+  return last_request_;
+}
+
+void vm_manager::acknowledged(const local_answer& a) {
+  if (a.request != in_flight_request_) return;
+  in_flight_request_ = {};
+  pb::Answer result;
+  const bool applied = parse(result, a.frame->body()) && result.error() == 0;
+  if (!applied && result.index() == 0)
+    for (const auto& [id, one] : in_flight_) pace_.take_back(consensus::subject_of(*one));
+  // What failed is sent again with the next tick, unless something newer was seen meanwhile.
+  if (!applied) unacknowledged_.merge(in_flight_);
+  in_flight_.clear();
+  if (applied) report();
+}
+
+// ---------------------------------------------------------------- files
+
+void vm_manager::take_removals(const pb::Node& node) {
+  std::map<std::string, std::string> now;
+  for (const auto& removal : node.removals())
+    if (auto id = state::id_of_removal(removal, facts_.cluster); !id.empty())
+      now.emplace(std::move(id), removal);
+  if (now == removals_) return;
+  removals_ = std::move(now);
+  std::vector<std::string> ids;
+  ids.reserve(removals_.size());
+  for (const auto& [id, removal] : removals_) ids.push_back(id);
+  supervisor_.remove_kept(std::move(ids));
+}
+
+/// Says what the cluster does not know yet. What is lost on the way is said again.
+void vm_manager::report_files() {
+  const auto files = supervisor_.kept();
+  const auto now = net::monotonic_ns();
+  if (!files || !node_ || facts_.level.load(std::memory_order_relaxed) == 0 ||
+      (files_sent_ns_ != 0 && now - files_sent_ns_ < files_again_ns))
+    return;
+  pb::Command c;
+  c.set_time_ms(unix_time_ms());
+  auto& told = *c.mutable_node_files();
+  told.set_node(facts_.self.value());
+  told.set_incarnation(own_.incarnation());
+  for (const auto& kept : files->list) *told.add_kept() = kept;
+  for (const auto& id : files->removed)
+    if (const auto it = removals_.find(id); it != removals_.end()) told.add_removed(it->second);
+  const auto same = [](const pb::KeptFiles& a, const pb::KeptFiles& b) {
+    return a.SerializeAsString() == b.SerializeAsString();
+  };
+  kept_data::add_news(*files, *node_, told);
+  if (const auto room = kept_data::room_wanted(*files, *node_)) {
+    files_sent_ns_ = now;
+    say(*room);
+  }
+  if (told.removed().empty() && told.trash().empty() &&
+      std::ranges::equal(told.kept(), node_->kept(), same))
+    return;
+  files_sent_ns_ = now;
+  say(c);
+}
+
+/// Somebody may make the default guest while the node runs, or delete it, or fill the disk.
+void vm_manager::look_at_host() {
+  const auto now = net::monotonic_ns();
+  if (now - host_seen_ns_ < host_again_ns) return;
+  host_seen_ns_ = now;
+  facts_.has_guest.store(vm::default_guest().has_value(), std::memory_order_relaxed);
+  if (facts_.data_dir.empty()) return;
+  const auto before = facts_.room.load(std::memory_order_relaxed);
+  facts_.room.store(storage::look_at_room(facts_.data_dir, before), std::memory_order_relaxed);
+}
+
+void vm_manager::account(const std::shared_ptr<const pb::VmReport_One>& seen) {
+  const auto& r = *seen;
+  if (const auto ended = operations_.seen(r, net::monotonic_ns())) {
+    const auto i = static_cast<std::size_t>(ended->what);
+    durations_[i].observe(ended->took_ns);
+    if (ended->failed) failures_[i].add();
+  }
+  const vm_id id{r.vm()};
+  if (r.gone())
+    last_reports_.erase(id);
+  else
+    last_reports_[id] = seen;
+  std::vector<std::size_t> counts(by_phase_.size());
+  for (const auto& [vm, last] : last_reports_) ++counts[static_cast<std::size_t>(last->phase())];
+  for (std::size_t i = 0; i < counts.size(); ++i) by_phase_[i].set(counts[i]);
+  // Also while it is restarted here.
+  if (r.health() == pb::HEALTH_UNWELL)
+    unwell_.insert(id);
+  else if (r.gone() || r.phase() == pb::PHASE_STOPPED ||
+           (r.phase() == pb::PHASE_RUNNING && r.health() != pb::HEALTH_STARTING))
+    unwell_.erase(id);
+  unwell_count_.set(unwell_.size());
+  if (r.memory().step() == pb::MemoryReport::SAVED)
+    suspended_[id] = r.memory().bytes();
+  else if (suspended_.erase(id) == 0)
+    return;
+  std::uint64_t saved_bytes = 0;
+  for (const auto& each : suspended_) saved_bytes += each.second;
+  suspended_count_.set(suspended_.size());
+  suspended_bytes_.set(saved_bytes);
+}
+
+void vm_manager::logs(const logs_request& r) {
+  if (r.from.is_late(net::monotonic_ns())) return;
+  pb::Answer a;
+  a.set_index(r.index.value());
+  a.set_term(facts_.flags->term().value());
+  a.set_node(facts_.self.value());
+  auto& lines = *a.mutable_lines();
+  auto part = supervisor_.console(vm_id{r.vm}, r.lines, r.after);
+  for (auto& line : with_former_lines(std::move(part.lines), r.before, r.lines))
+    lines.add_lines(std::move(line));
+  lines.set_next(std::move(part.next));
+  lines.set_skipped(part.skipped);
+  lines.set_partial(part.partial);
+  send(to_.router, answers{{{r.from, answer_frame(r.from.request, a)}}});
+}
+
+void vm_manager::look_at_consoles() {
+  consoles_.look();
+  if (consoles_.awaited() && !std::exchange(looks_again_, true))
+    delayed_send(this, consoles::look_every, look_atom::value);
+}
+
+// ---------------------------------------------------------------- lease
+
+void vm_manager::ask(node_id leader, std::uint64_t now) {
+  pb::LeaseRenewal r;
+  r.set_node(facts_.self.value());
+  r.set_incarnation(own_.incarnation());
+  r.set_sent_ns(now);
+  auto frame = frame::make({.kind = frame_kind::lease, .cls = priority::high, .target = leader},
+                           to_slice(r));
+  if (leader == facts_.self)
+    send(to_.raft, lease_frame{facts_.self, std::move(frame)});
+  else
+    send(to_.router, to_peers{{{leader, false, std::move(frame)}}});
+}
+
+void vm_manager::granted(const lease_granted& g) {
+  pb::LeaseGrant grant;
+  if (!parse(grant, g.frame->body())) return;
+  if (!grant.registered()) return;
+  const auto lease_ns = grant.duration_ms() * 1'000'000;
+  const auto until =
+      own_.granted({g.from, grant.incarnation(), grant.sent_ns(), lease_ns}, vm::boottime_ns());
+  if (!until) return;
+  lease_.extend(own_.incarnation(), *until);
+  show_lease();
+  if (own_.holds_longer() && lease_ns > to_ns(limits::lease_duration))
+    facts_.plan.store(stop_plan::granted, std::memory_order_release);
+}
+
+void vm_manager::hold_longer() {
+  own_.hold_longer();
+  tick();
+}
+
+void vm_manager::tick() {
+  if (own_.has_strangers() && supervisor_.strangers_are_gone()) own_.strangers_are_gone();
+  const auto leader = facts_.flags->leader();
+  if (const auto now = vm::boottime_ns(); own_.asks(leader, now)) ask(leader, now);
+  // A higher level records more of a report, and the supervisor reports only changes.
+  const auto level = facts_.level.load(std::memory_order_relaxed);
+  if (std::exchange(level_, level) < level)
+    for (const auto& [id, last] : last_reports_)
+      if (assigned_.contains(id)) unacknowledged_.try_emplace(id, last);
+  report();
+  report_files();
+  for (const auto& command : resting_.tick()) say(command);
+  look_at_host();
+  show_lease();
+}
+
+/// Why VMs stand still is told where a person looks: in the log here, in answers by node-state.
+void vm_manager::show_lease() {
+  const auto ends = lease_.current().deadline_ns;
+  const auto now = vm::boottime_ns();
+  facts_.lease_ends_ns.store(ends, std::memory_order_relaxed);
+  lease_remaining_.set((static_cast<double>(ends) - static_cast<double>(now)) / 1e9);
+  const bool has_lease = now < ends;
+  if (has_lease == std::exchange(had_lease_, has_lease)) return;
+  if (has_lease)
+    spdlog::info("this node has a lease: it may run VMs");
+  else
+    spdlog::warn(
+        "this node's lease has ended and no leader has renewed it: its VMs ({}) are frozen, "
+        "because they may be started elsewhere. They resume once a majority of the members is up "
+        "and "
+        "connected",
+        assigned_.size());
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,157 @@
+#include "actors/node_state/backup.hpp"
+
+#include <algorithm>
+#include <caf/after.hpp>
+#include <caf/blocking_actor.hpp>
+#include <caf/send.hpp>
+#include <string>
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/node_state/snapshot_worker.hpp"
+#include "actors/post.hpp"
+#include "actors/watchdog.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/consensus/storage/snapshots.hpp"
+#include "runtime/images/task_board.hpp"
+
+namespace blixard::actors {
+namespace {
+
+struct backup_source {
+  std::uint64_t id = 0;
+  state::snapshot_view view;
+  std::shared_ptr<std::atomic<bool>> over;
+  pb::Who who;
+};
+
+class maker final : public caf::blocking_actor {
+ public:
+  maker(caf::actor_config& config, const links& to, const shared_facts& facts, backup_source of,
+        const origin& first)
+      : caf::blocking_actor(config), to_(to), facts_(facts), of_(std::move(of)), asker_(first) {}
+
+  void act() override {
+    try {
+      hand_out();
+    } catch (...) {
+      auto thrown = std::current_exception();
+      (void)must_not_throw("backup")(thrown);
+    }
+  }
+
+ private:
+  void hand_out() {
+    background pace;
+    storage::snapshot_encoder file{1, [this](std::span<const std::byte> bytes) {
+                                     piece_.append(reinterpret_cast<const char*>(bytes.data()),
+                                                   bytes.size());
+                                     return storage::result<void>{};
+                                   }};
+    // Who the members were means nothing to the cluster that is made of it.
+    auto done = file.start({.index = of_.view.index(), .term = of_.view.term()});
+    const state::snapshot_context context{.cluster = facts_.cluster, .conf = {}, .is_backup = true};
+    const bool whole = of_.view.write(context, [&](std::span<const std::byte> bytes) {
+      done = file.append(bytes);
+      pace.rest_when_due();
+      return piece_.size() < backups::piece_bytes || (answer(false), goes_on());
+    });
+    if (whole) {
+      done = file.finish();
+      answer(true);
+      task_.done();
+    }
+    task_.give_up();
+    CHECK(done.has_value());  // it goes to memory
+    of_.over->store(true, std::memory_order_release);
+    let_go_of(std::move(of_.view), pace, facts_);
+  }
+
+  void answer(bool last) {
+    pb::Answer a;
+    a.set_index(of_.view.index().value());
+    a.set_term(of_.view.term().value());
+    a.set_node(facts_.self.value());
+    auto& backup = *a.mutable_backup();
+    backup.set_id(of_.id);
+    backup.set_offset(offset_);
+    offset_ += piece_.size();
+    backup.set_data(std::exchange(piece_, {}));
+    backup.set_last(last);
+    post(to_.router, answers{{{asker_, answer_frame(asker_.request, a)}}});
+  }
+
+  /// Behind a piece that is not the last.
+  bool goes_on() {
+    if (!std::exchange(has_task_, true) && facts_.tasks != nullptr) {
+      pb::Task what;
+      what.set_kind(pb::Task::CLUSTER_BACKUP);
+      what.mutable_progress()->set_step(pb::Task::SENDING);
+      task_ = facts_.tasks->begin(std::move(what), of_.who);
+    }
+    task_.progress(pb::Task::SENDING, offset_, 0);
+    if (!is_asked_again()) return false;
+    const auto stop = task_.standing().stop;
+    if (stop)
+      post(to_.router, answers{{{asker_, error_answer(asker_.request, *stop, facts_.self)}}});
+    return !stop;
+  }
+
+  /// Waits for that. False: nobody wants it any more.
+  bool is_asked_again() {
+    constexpr std::chrono::milliseconds look_every{100};
+    const auto until = std::chrono::steady_clock::now() + backups::idle_max;
+    for (bool asked = false; !asked;) {
+      receive(
+          [&](const backup_asked& next) {
+            asker_ = next.from;
+            asked = true;
+          },
+          caf::after(look_every) >> [] {});
+      // Also while its client stands still, which is told when it comes again.
+      if (const auto stop = task_.standing().stop) task_.end(*stop);
+      if (facts_.process_ends.load(std::memory_order_relaxed) ||
+          (!asked && std::chrono::steady_clock::now() > until))
+        return false;
+    }
+    return true;
+  }
+
+  const links& to_;
+  const shared_facts& facts_;
+  backup_source of_;
+  origin asker_;
+  std::string piece_;
+  std::uint64_t offset_ = 0;
+  bool has_task_ = false;
+  images::running_task task_;
+};
+
+}  // namespace
+
+errc backups::begin(caf::actor_system& system, const origin& from, const pb::Who& who,
+                    const state::machine& machine) {
+  forget_ended();
+  if (open_.size() >= open_max) return errc::overloaded;
+  // Of no other life of this node either: a question for that one is not answered with this state.
+  last_id_ = std::max(last_id_ + 1, net::monotonic_ns());
+  auto over = std::make_shared<std::atomic<bool>>(false);
+  auto made =
+      system.spawn<maker>(to_, facts_, backup_source{last_id_, machine.view(), over, who}, from);
+  open_.push_back({last_id_, std::move(made), std::move(over)});
+  return errc::ok;
+}
+
+errc backups::go_on(const origin& from, std::uint64_t id) {
+  forget_ended();
+  const auto it = std::ranges::find(open_, id, &one::id);
+  if (it == open_.end()) return errc::not_found;
+  caf::anon_send(it->maker, backup_asked{from});
+  return errc::ok;
+}
+
+void backups::forget_ended() {
+  std::erase_if(open_, [](const one& o) { return o.over->load(std::memory_order_acquire); });
+}
+
+}  // namespace blixard::actors

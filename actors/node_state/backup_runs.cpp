@@ -1,0 +1,131 @@
+#include "actors/node_state/backup_runs.hpp"
+
+#include <fstream>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "actors/node_state/snapshot_worker.hpp"
+#include "actors/post.hpp"
+#include "actors/routing/audit.hpp"
+#include "messages/proto.hpp"
+#include "runtime/backups/targets/service.hpp"
+#include "runtime/base/os/background.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/consensus/storage/snapshots.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/state/core/permissions.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
+
+namespace blixard::actors {
+namespace {
+
+/// The bytes that `cluster backup` gets (backup.hpp).
+blixard::backups::checked save_state(state::snapshot_view view, const shared_facts& facts,
+                                     const std::string& path,
+                                     const std::function<bool()>& goes_on) {
+  background pace;
+  std::ofstream out{path, std::ios::binary};
+  storage::snapshot_encoder file{1, [&out](std::span<const std::byte> bytes) {
+                                   out.write(reinterpret_cast<const char*>(bytes.data()),
+                                             std::ssize(bytes));
+                                   return storage::result<void>{};
+                                 }};
+  auto done = file.start({.index = view.index(), .term = view.term()});
+  const state::snapshot_context context{.cluster = facts.cluster, .conf = {}, .is_backup = true};
+  const bool whole = view.write(context, [&](std::span<const std::byte> bytes) {
+    done = file.append(bytes);
+    pace.rest_when_due();
+    return out.good() && goes_on();
+  });
+  if (whole) done = file.finish();
+  CHECK(done.has_value());  // the stream keeps what goes wrong
+  out.close();
+  const int code = errno;
+  let_go_of(std::move(view), pace, facts);
+  if (!whole || !out) return tl::unexpected(system_error("cannot write " + path, code));
+  return {};
+}
+
+pb::Event note_of_deleted(const std::vector<pb::StoredBackup>& gone, const pb::Who& who,
+                          node_id self) {
+  const auto& newest = gone.back();
+  pb::Event note;
+  *note.mutable_who() = who;
+  note.set_noun("vm");
+  note.set_tenant(newest.store().tenant());
+  note.set_name(newest.store().vm());
+  note.set_node(self.value());
+  *note.mutable_why() = words::make_reason(
+      pb::Why::BACKUP_WAS_DELETED, {static_cast<std::uint64_t>(newest.taken_ms()), gone.size()},
+      {newest.store().url()});
+  return note;
+}
+
+}  // namespace
+
+void tell_targets(const state::machine& machine, const shared_facts& facts) {
+  if (facts.backup_service != nullptr)
+    facts.backup_service->set_targets(machine.policies().targets());
+}
+
+void follow_runs(const state::machine& machine, const shared_facts& facts, state::hash128& told) {
+  auto* service = facts.backup_service;
+  if (service == nullptr || facts.witness) return;
+  const auto policies = machine.policies();
+  if (std::exchange(told, policies.targets_stamp()) != told)
+    service->set_targets(policies.targets());
+  // Before this process has registered, the state may have the run of an earlier one.
+  const auto self = machine.node(facts.self);
+  const auto* run = policies.run_on(facts.self);
+  if (run != nullptr && !(facts.registered.load(std::memory_order_relaxed) && self &&
+                          self->incarnation() == run->incarnation()))
+    run = nullptr;
+  if (run == nullptr) return (void)service->hear(0, false);
+  if (!service->hear(run->id(), policies.is_cancelled(*run))) return;
+  blixard::backups::assignment work;
+  work.run = *run;
+  if (const auto* target = policies.target(run->url())) work.target = *target;
+  if (const auto vm = machine.vm(vm_id{run->vm_id()})) work.vm = *vm;
+  if (run->vm_id() == 0)
+    work.save_state = [view = std::make_shared<state::snapshot_view>(machine.view()), &facts](
+                          const std::string& path, const std::function<bool()>& goes_on) {
+      return save_state(std::move(*view), facts, path, goes_on);
+    };
+  service->begin(std::move(work));
+}
+
+pb::Answer answer_errand(const state::machine& machine, const shared_facts& facts, const links& to,
+                         const pb::Query& q) {
+  const auto& errand = q.store_errand();
+  if (!errand.again()) tell_targets(machine, facts);
+  blixard::backups::errand_facts known;
+  known.sees = [asker = machine.rights_of(q.who())](std::string_view tenant) {
+    return asker.sees(tenant.empty() ? state::everywhere : tenant);
+  };
+  known.on_deleted = [&to, who = q.who(), self = facts.self](const auto& gone) {
+    const frame_header header{.kind = frame_kind::local, .request = note_offered};
+    post(to.router,
+         local_request{frame::make(header, to_slice(note_of_deleted(gone, who, self))), nullptr});
+  };
+  if (const auto vm = machine.vm(tenant_or_default(errand.remove().tenant()), errand.remove().vm()))
+    known.vm_id = vm->id();
+  auto report = facts.backup_service == nullptr
+                    ? tl::unexpected(make_error(errc::unsupported, "this node takes no backups"))
+                    : facts.backup_service->ask(errand, state::name_of(q.who()), std::move(known));
+  pb::Answer a;
+  if (report) {
+    *a.mutable_store_report() = std::move(*report);
+    return a;
+  }
+  a.set_error(static_cast<std::uint32_t>(report.error().code));
+  a.set_message(report.error().message);
+  a.set_hint(report.error().hint);
+  a.set_retry_after_ms(report.error().retry_after_ms);
+  return a;
+}
+
+}  // namespace blixard::actors

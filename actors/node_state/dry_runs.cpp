@@ -1,0 +1,79 @@
+#include "actors/node_state/dry_runs.hpp"
+
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/post.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/state/tables/command_view.hpp"
+
+namespace blixard::actors {
+namespace {
+
+/// As the door and the leader would have passed it on: from who asks, with this node's time, and
+/// without ids of the client's choice.
+tl::expected<pb::Command, error> command_in(const pb::Query& q, std::uint32_t level) {
+  const auto bytes = slice::copy_of(q.trial());
+  pb::Command out;
+  if (!parse(out, bytes))
+    return tl::unexpected(make_error(errc::invalid_argument, "not a command"));
+  const auto kind = out.has_vm_create() ? frame_kind::planned : frame_kind::command;
+  const auto about = state::subject_of(kind, bytes);
+  const auto verdict = state::judge_client_command(kind, bytes, level);
+  if (verdict == errc::unsupported)
+    return tl::unexpected(make_error(
+        verdict, "some members run an older version, which does not support this command"));
+  if (verdict != errc::ok || (about != state::subject::other && about != state::subject::rights))
+    return tl::unexpected(make_error(errc::invalid_argument, "this command has no dry run"));
+  out.clear_client();
+  out.set_time_ms(unix_time_ms());
+  if (q.has_who()) *out.mutable_who() = q.who();
+  if (out.has_vm_create()) {
+    out.mutable_vm_create()->clear_decision();
+    out.mutable_vm_create()->clear_uuid();
+    out.mutable_vm_create()->clear_disk_id();
+  }
+  return out;
+}
+
+}  // namespace
+
+trials::~trials() {
+  {
+    const std::lock_guard guard(lock_);
+    ends_ = true;
+  }
+  changed_.notify_one();
+  if (thread_.joinable()) thread_.join();
+}
+
+std::optional<error> trials::begin(const origin& from, const pb::Query& q,
+                                   const state::machine& machine) {
+  auto command = command_in(q, machine.inventory()->level);
+  if (!command) return std::move(command.error());
+  const std::lock_guard guard(lock_);
+  if (!waiting_.has_room(q.who().name()))
+    return error{errc::overloaded, "too many dry runs are waiting on the leader", "try again", 200};
+  waiting_.push(q.who().name(), {from, std::move(*command), machine.view()});
+  if (!thread_.joinable()) thread_ = std::thread([this, router = to_.router] { work(router); });
+  changed_.notify_one();
+  return std::nullopt;
+}
+
+std::optional<trials::one> trials::next() {
+  std::unique_lock guard(lock_);
+  changed_.wait(guard, [this] { return ends_ || !waiting_.empty(); });
+  if (ends_) return std::nullopt;
+  return waiting_.pop();
+}
+
+void trials::work(const router_actor& router) {
+  while (const auto wanted = next()) {
+    if (wanted->from.is_late(net::monotonic_ns())) continue;
+    auto answer = wanted->view.trial(wanted->command);
+    answer.set_node(facts_.self.value());
+    post(router, answers{{{wanted->from, answer_frame(wanted->from.request, answer)}}});
+  }
+}
+
+}  // namespace blixard::actors

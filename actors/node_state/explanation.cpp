@@ -1,0 +1,74 @@
+#include "actors/node_state/explanation.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+
+namespace blixard::actors {
+namespace {
+
+void reject_unreachable(const state::eyes& see, const state::inventory& nodes, pb::Decision& d) {
+  auto& candidates = *d.mutable_candidates();
+  bool has_lost_its_choice = false;
+  for (auto at = candidates.begin(); at != candidates.end();) {
+    const auto* node = nodes.find(node_id{at->node()});
+    if (node == nullptr || state::does_answer(*node->facts, see(node->id))) {
+      ++at;
+      continue;
+    }
+    auto& rejected = *d.add_rejected();
+    rejected.set_node(at->node());
+    rejected.add_reasons("is unreachable: it does not answer");
+    has_lost_its_choice = has_lost_its_choice || d.node() == at->node();
+    d.set_fitting(d.fitting() - std::min(d.fitting(), 1U));
+    at = candidates.erase(at);
+  }
+  if (has_lost_its_choice) d.set_node(candidates.empty() ? 0 : candidates.begin()->node());
+}
+
+/// The cheapest of the nodes that can run VMs.
+state::reasons fixes_without_witnesses(const state::eyes& see, const state::inventory& nodes,
+                                       const pb::Vm& vm) {
+  const auto homes = state::homes_of(vm, nodes);
+  state::plan_options options;
+  options.homes = homes;
+  options.resident = state::seat_of(vm);
+  const auto wanted = state::make_request(nodes, vm.spec(), options);
+  state::cheapest_fix fix;
+  nodes.nodes.for_each([&](const state::node_usage& n) {
+    if (see(n.id).witness || state::is_out_of_sight(wanted, n)) return;
+    std::vector<state::objection> against;
+    if (!state::find_objections(wanted, n, &against)) fix.offer(n.id, against);
+  });
+  return fix.fixes(wanted);
+}
+
+}  // namespace
+
+void explain_as_seen(const state::eyes& see, const state::inventory& nodes, const pb::Vm& vm,
+                     pb::Decision& decision) {
+  state::explain_zones(nodes, vm, decision);
+  if (!see) return;
+  const auto is_for_a_witness = [&](const state::reason& fix) {
+    return fix.code() == state::reason::FIX && fix.n_size() > 0 && see(node_id{fix.n(0)}).witness;
+  };
+  if (std::ranges::any_of(decision.fixes(), is_for_a_witness)) {
+    *decision.mutable_fixes() = fixes_without_witnesses(see, nodes, vm);
+    words::put_words(decision, state::names_of(nodes));
+  }
+  for (auto& rejected : *decision.mutable_rejected()) {
+    if (!see(node_id{rejected.node()}).witness) continue;
+    rejected.clear_why();
+    rejected.clear_reasons();
+    rejected.add_reasons("is a witness: it runs no VMs");
+  }
+  reject_unreachable(see, nodes, decision);
+}
+
+}  // namespace blixard::actors

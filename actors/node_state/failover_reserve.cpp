@@ -1,0 +1,59 @@
+#include "actors/node_state/failover_reserve.hpp"
+
+#include <ctime>
+#include <utility>
+
+#include "runtime/net/io/loop.hpp"
+#include "runtime/state/rules/cluster/survey.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::uint64_t survey_slice_ns = 1'000'000;
+constexpr std::uint64_t pause_per_work = 100;
+constexpr std::size_t surveyed_at_once_max = 32;  // VMs, and nodes
+
+/// Of this thread: that a busy machine takes the processor away makes no pause longer.
+std::uint64_t processor_ns() noexcept {
+  timespec t{};
+  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+  return static_cast<std::uint64_t>(t.tv_sec * 1'000'000'000 + t.tv_nsec);
+}
+
+}  // namespace
+
+std::shared_ptr<const state::survey> survey_for_status(const reserve_question& q) {
+  auto latest = q.into->load();
+  const bool is_small =
+      q.of.vms.size() <= surveyed_at_once_max && q.of.nodes->nodes.size() <= surveyed_at_once_max;
+  if (!is_small || (latest && latest->is_of(q.of))) return latest;
+  const auto made = std::make_shared<state::survey>(q.of, q.index);
+  while (made->go_on()) {
+  }
+  return made;
+}
+
+reserve_watch::reserve_watch(metrics::registry& registry)
+    : without_reserve_(registry.gauge<metrics::metric::vms_without_reserve>()) {}
+
+void reserve_watch::ask(const reserve_question& q) {
+  if (is_surveying() || net::monotonic_ns() < due_ns_) return;
+  next_ = std::make_shared<state::survey>(q.of, q.index);
+  into_ = q.into;
+  spent_ns_ = 0;
+}
+
+void reserve_watch::go_on() {
+  if (!is_surveying()) return;
+  const auto used_ns = processor_ns();
+  const auto until_ns = net::monotonic_ns() + survey_slice_ns;
+  bool more = next_->go_on();
+  while (more && net::monotonic_ns() < until_ns) more = next_->go_on();
+  spent_ns_ += processor_ns() - used_ns;
+  if (more) return;
+  without_reserve_.set(next_->vms_without_reserve());
+  into_->store(std::exchange(next_, nullptr));
+  due_ns_ = net::monotonic_ns() + pause_per_work * spent_ns_;
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,82 @@
+#include "actors/node_state/list_worker.hpp"
+
+#include <algorithm>
+
+#include "actors/frames.hpp"
+#include "actors/post.hpp"
+#include "actors/watchdog.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::actors {
+namespace {
+
+frame_ptr in_one_piece(const frame_header& header, const std::vector<slice>& pieces,
+                       std::size_t size) {
+  auto whole = buffer::make(size);
+  auto* to = whole->data();
+  for (const slice& p : pieces) to = std::ranges::copy(p.bytes(), to).out;
+  const auto* begin = whole->data();
+  return frame::make(header, slice{std::move(whole), begin, size});
+}
+
+}  // namespace
+
+frame_ptr go_on(list_read& r, std::size_t pieces) {
+  const auto left_to_peer = [&] {
+    return r.has_state && r.list->bytes() > sent_to_peers_max_bytes;
+  };
+  bool more = true;
+  for (; more && pieces > 0 && !left_to_peer(); --pieces) more = r.list->go_on();
+  if (more && !left_to_peer()) return {};
+  pb::Answer head;
+  head.set_index(r.index.value());
+  head.set_term(r.term.value());
+  head.set_node(r.self.value());
+  frame_header header{
+      .kind = frame_kind::answer, .cls = priority::normal, .request = r.asked.from.request};
+  if (left_to_peer()) {
+    header.target = r.has_state;
+    return frame::make(header, to_slice(head));
+  }
+  auto all = r.list->take(head);
+  std::size_t size = 0;
+  for (const slice& p : all) size += p.size();
+  // An actor of this node reads it where it is, and what is short is not worth gathering.
+  const bool gathered = r.asked.from.where != origin::kind::local && size > sent_to_peers_max_bytes;
+  return gathered ? frame::make(header, std::move(all)) : in_one_piece(header, all, size);
+}
+
+list_maker::list_maker(caf::actor_config& config, const links& to,
+                       std::shared_ptr<list_turns> turns, std::shared_ptr<list_read> read)
+    : caf::event_based_actor(config), to_(to), turns_(std::move(turns)), read_(std::move(read)) {
+  set_exception_handler(must_not_throw("making a list"));
+}
+
+caf::behavior list_maker::make_behavior() {
+  send(this, flush_atom::value);
+  return {[this](flush_atom) { make(); }};
+}
+
+void list_maker::make() {
+  const auto from = read_->asked.from;
+  if (turns_->over.load(std::memory_order_relaxed)) {
+    reroute again{from, read_->asked.query, node_id{}};
+    end();
+    post(to_.router, std::move(again));
+    return;
+  }
+  if (from.is_late(net::monotonic_ns())) return end();
+  auto answer = go_on(*read_, 1);
+  if (!answer) return send(this, flush_atom::value);
+  end();
+  post(to_.router, answers{{{from, std::move(answer)}}});
+}
+
+void list_maker::end() {
+  read_.reset();
+  turns_->being_made.fetch_sub(1, std::memory_order_relaxed);
+  quit();
+}
+
+}  // namespace blixard::actors

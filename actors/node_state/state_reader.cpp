@@ -1,0 +1,680 @@
+#include "actors/node_state/state_reader.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "actors/frames.hpp"
+#include "actors/host/port_probe.hpp"
+#include "actors/host/remote_console.hpp"
+#include "actors/node_state/backup_runs.hpp"
+#include "actors/node_state/explanation.hpp"
+#include "actors/node_state/series_reader.hpp"
+#include "actors/node_state/status.hpp"
+#include "actors/post.hpp"
+#include "messages/guest_limits.hpp"
+#include "metrics/registry.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+#include "runtime/net/tls/token.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/survey.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+#include "runtime/vm/host/snapshot_readiness.hpp"
+
+namespace blixard::actors {
+namespace {
+
+// What a read costs its turn beside its answer: a get takes a microsecond or two, of which a
+// look at the clock would be a part. What may look at many things is timed.
+constexpr std::size_t per_read_bytes = 256;
+// What it costs where another actor makes the answer.
+constexpr std::size_t passed_on_bytes = 16 * limits::KiB;
+// Of a list, on the loop: some 50 us.
+constexpr std::size_t pieces_at_once = 4;
+
+std::uint32_t lines_of(const pb::VmLogs& wanted) {
+  return wanted.lines() == 0 ? usual_log_lines : wanted.lines();
+}
+
+/// Of a node that is away, or lists only some of its files, nobody knows better.
+bool may_keep_files(const pb::Node& node, const pb::VmSpec& vm) {
+  if (!state::is_healthy(node) ||
+      static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max)
+    return true;
+  return std::ranges::any_of(node.kept(), [&](const pb::KeptFiles& files) {
+    return files.vm() == vm.name() && tenant_or_default(files.tenant()) == vm.tenant() &&
+           std::ranges::find(node.removals(), files.id()) == node.removals().end();
+  });
+}
+
+/// What a node has to know to join: which cluster this is, and whether it is a member.
+pb::Answer as_seen_from_outside(pb::Answer a, std::uint64_t node) {
+  pb::ClusterStatus less;
+  less.set_cluster_id(a.status().cluster_id());
+  less.set_term(a.status().term());
+  for (const auto& member : a.status().members())
+    if (member.id() == node) *less.add_members() = member;
+  *a.mutable_status() = std::move(less);
+  return a;
+}
+
+/// The state remembers where a VM has been; those nodes say whether they still have something.
+void leave_out_deleted_files(const state::inventory& nodes, pb::Vm& vm) {
+  if (nodes.level == 0) return;  // nodes do not say
+  const auto has_none = [&](std::uint64_t id) {
+    const auto* node = nodes.find(node_id{id});
+    return node != nullptr && !may_keep_files(*node->facts, vm.spec());
+  };
+  auto& traces = *vm.mutable_traces();
+  traces.erase(std::remove_if(traces.begin(), traces.end(), has_none), traces.end());
+}
+
+/// Whether that other node answers, and can copy the disks of a VM that it does not have.
+bool copies_without_vm(const shared_facts& facts, node_id node) {
+  constexpr std::uint32_t since_level = 2;
+  const auto view = facts.links.load();
+  return view && std::ranges::any_of(view->links, [&](const link_view::one& l) {
+           return l.node == node && l.connected && !l.silent && l.level >= since_level;
+         });
+}
+
+}  // namespace
+
+void state_reader::answer(const origin& to, const pb::Answer& a) {
+  if (to.where == origin::kind::nobody) return;
+  post(to_.router, answers{{{to, answer_frame(to.request, a)}}});
+}
+
+void state_reader::refuse(const origin& to, const error& e) {
+  if (to.where == origin::kind::nobody) return;
+  post(to_.router, answers{{{to, error_answer(to.request, e, facts_.self)}}});
+}
+
+void state_reader::read(const ready_reads& r) {
+  answers out;
+  for (const auto& one : r.list) serve(one.from, one.query, out);
+  if (!out.list.empty()) post(to_.router, std::move(out));
+}
+
+void state_reader::local(const local_query& l) {
+  if (l.from.is_late(net::monotonic_ns())) return;
+  answers out;
+  serve(l.from, l.query, out);
+  if (!out.list.empty()) post(to_.router, std::move(out));
+}
+
+// Now, or when there is room and time for it.
+void state_reader::serve(const origin& from, const frame_ptr& query, answers& out) {
+  if (reads_.is_due(from))
+    evaluate(from, query, out);
+  else
+    wait(from, query, false);
+}
+
+void state_reader::wait(const origin& from, const frame_ptr& query, bool for_a_list) {
+  if (reads_.wait(from, query, for_a_list)) return;
+  auto e = make_error(errc::overloaded, "too many reads are waiting on this node",
+                      "wait for the answers, or send fewer requests");
+  e.retry_after_ms = 100;
+  refuse(from, e);
+}
+
+void state_reader::evaluate(const origin& from, const frame_ptr& query, answers& out) {
+  pb::Query q;
+  if (!parse(q, query->body())) {
+    refuse(from, make_error(errc::invalid_argument, "not a query"));
+    return;
+  }
+  if (q.stale()) metrics_.stale_reads.add();
+  const auto before = out.list.size();
+  const auto began_ns = q.has_kv_get() ? 0 : net::monotonic_ns();
+  answer_query(from, q, query, out);
+  reads_.spend(per_read_bytes + (out.list.size() > before ? out.list.back().frame->wire_size()
+                                                          : passed_on_bytes),
+               began_ns == 0 ? 0 : net::monotonic_ns() - began_ns);
+}
+
+void state_reader::end_turn() {
+  if (!followers_.empty() && machine_.last_event_index() != followed_to_)
+    serve_followers(net::monotonic_ns());
+  answers out;
+  reads_.end_turn(net::monotonic_ns(),
+                  [&](const read_request& r) { evaluate(r.from, r.query, out); });
+  if (!out.list.empty()) post(to_.router, std::move(out));
+}
+
+/// What is short is answered at once, also where others have asked for much.
+void state_reader::begin_list(list_read r, answers& out) {
+  if (auto answer = go_on(r, pieces_at_once)) {
+    out.list.push_back({r.asked.from, std::move(answer)});
+    return;
+  }
+  if (reads_.lists_are_full()) return wait(r.asked.from, r.asked.query, true);
+  r.asked.query = with_own_memory(r.asked.query);
+  reads_.lists()->being_made.fetch_add(1, std::memory_order_relaxed);
+  system_.spawn<list_maker>(to_, reads_.lists(), std::make_shared<list_read>(std::move(r)));
+}
+
+const state_reader::rule* state_reader::rule_of(pb::Query::QCase what) {
+  using q = pb::Query;
+  namespace needs = state::needs;
+  static constexpr std::array rules{
+      rule{q::kClusterStatus, uses::nothing, needs::any_role_or_itself, &state_reader::ask_raft},
+      rule{q::kVmExplain, uses::nothing, needs::sees_vm, &state_reader::explain},
+      rule{q::kVmReach, uses::data, needs::sees_vm, &state_reader::reach},
+      rule{q::kVmLogs, uses::nothing, needs::sees_vm, &state_reader::logs},
+      rule{q::kVmLeftLogs, uses::nothing, needs::sees_vm, &state_reader::left_logs},
+      rule{q::kConsoleRead, uses::nothing, needs::sees_vm, &state_reader::console},
+      rule{q::kConsoleWrite, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kGuestExec, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kGuestFile, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kScreen, uses::nothing, needs::console_write, &state_reader::console},
+      rule{q::kCacheStats, uses::nothing, needs::any_role, &state_reader::ask_cache},
+      rule{q::kMetrics, uses::nothing, needs::any_role, &state_reader::metrics_text},
+      rule{q::kTop, uses::data, needs::any_role, &state_reader::about_figures},
+      rule{q::kVmFigures, uses::data, needs::sees_vm, &state_reader::about_figures},
+      rule{q::kWhoami, uses::data, needs::nothing, &state_reader::whoami},
+      rule{q::kHostCertificate, uses::data, needs::host_certificate, &state_reader::ask_hosts},
+      rule{q::kRekey, uses::data, needs::admin_of_all, &state_reader::ask_hosts},
+      rule{q::kTrial, uses::data, needs::any_operator, &state_reader::trial},
+      rule{q::kDigest, uses::data, needs::any_role, &state_reader::digest},
+      rule{q::kStoreErrand, uses::data, needs::store_errand, &state_reader::about_stores},
+      rule{q::kFileRead, uses::data, needs::file_read, &state_reader::about_images},
+      rule{q::kUpload, uses::data, needs::any_operator, &state_reader::about_images},
+      rule{q::kJobStart, uses::data, needs::job_start, &state_reader::about_images},
+      rule{q::kJobShow, uses::data, needs::any_operator, &state_reader::about_images},
+      rule{q::kJobEnd, uses::data, needs::any_operator, &state_reader::about_images}};
+  const auto* found = std::ranges::find(rules, what, &rule::what);
+  return found == rules.end() ? nullptr : found;
+}
+
+std::optional<error> state_reader::refusal_of(const pb::Query& q, const rule* special) const {
+  if (q.has_kv_get()) return std::nullopt;  // the door's, and hot
+  if (q.has_backup()) return machine_.refusal_of(q, state::needs::admin_of_all);
+  return special != nullptr ? machine_.refusal_of(q, special->needs) : machine_.refusal_of(q);
+}
+
+void state_reader::answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame,
+                                answers& out) {
+  const auto* special = rule_of(q.q_case());
+  if (facts_.witness && (special == nullptr || special->it_uses == uses::data))
+    return refuse(from, no_data());
+  const auto why = refusal_of(q, special);
+  if (!q.has_kv_get()) note_read(from, q, frame, why ? why->code : errc::ok);
+  if (why) {
+    pb::Answer
+        a;  // as any other refusal of the state's: what is hidden looks like what is not there
+    state::refuse(a, why->code, why->message, why->hint);
+    a.set_index(machine_.applied_index().value());
+    complete_header(a);
+    out.list.push_back({from, answer_frame(from.request, a)});
+    return;
+  }
+  if (special != nullptr) return (this->*special->answer)(from, q, frame);
+  if (q.has_event_list() && waits_for_events(from, q, frame)) return;
+  ask_state(from, q, frame, out);
+}
+
+void state_reader::ask_raft(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
+  post(to_.raft, status_query{from, frame});
+}
+
+void state_reader::ask_hosts(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
+  post(to_.hosts, local_query{from, with_own_memory(frame)});
+}
+
+/// With what a word is made of, for who could be given one.
+void state_reader::whoami(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  pb::Answer a;
+  machine_.answer(q, a);
+  complete_header(a);
+  auto& caller = *a.mutable_caller();
+  if (!facts_.tls || caller.grants().empty()) return answer(from, a);
+  caller.set_authority(facts_.tls->authority());
+  const auto raft = facts_.raft.load();
+  if (const auto self = machine_.node(facts_.self)) caller.add_addresses(self->address());
+  machine_.inventory()->nodes.for_each_from(node_id{}, [&](const state::node_usage& n) {
+    if (n.id != facts_.self && state::is_healthy(*n.facts) &&
+        !(raft && raft->conf.is_witness(n.id)))
+      caller.add_addresses(n.facts->address());
+    return static_cast<std::size_t>(caller.addresses_size()) < net::word::addresses_max;
+  });
+  answer(from, a);
+}
+
+void state_reader::trial(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  if (const auto why = trials_.begin(from, q, machine_)) refuse(from, *why);
+}
+
+void state_reader::ask_cache(const origin& from, const pb::Query& /*q*/, const frame_ptr& frame) {
+  post(to_.cache, local_query{from, frame});
+}
+
+/// It answers, or says that it cannot.
+void state_reader::ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame,
+                             answers& out) {
+  const auto has_state = frame->header().target == from.peer ? from.peer : node_id{};
+  if (q.has_backup()) return backup(from, q, has_state, out);
+  if (auto list = machine_.list(q, options_for(q))) {
+    begin_list({.asked = {from, frame},
+                .has_state = has_state,
+                .index = machine_.applied_index(),
+                .term = facts_.flags->term(),
+                .self = facts_.self,
+                .list = std::move(list)},
+               out);
+    return;
+  }
+  pb::Answer a;
+  machine_.answer(q, a);
+  correct_vm(a, q.stale());
+  if (a.has_vm()) leave_out_deleted_files(*machine_.inventory(), *a.mutable_vm());
+  if (a.has_nodes()) state::show_conditions(look_around(facts_), a);
+  complete_header(a);
+  const auto size = has_state ? a.ByteSizeLong() : 0;
+  if (size <= sent_to_peers_max_bytes) {
+    out.list.push_back({from, answer_frame(from.request, a)});
+    return;
+  }
+  reads_.spend(size);  // it was made all the same
+  a.clear_result();
+  out.list.push_back({from, left_to_peer(from, a)});
+}
+
+/// The peer that passed the question on answers it, from this state or a later one.
+frame_ptr state_reader::left_to_peer(const origin& from, const pb::Answer& head) {
+  const auto confirmed = answer_frame(from.request, head);
+  auto header = confirmed->header();
+  header.target = from.peer;
+  return confirmed->with_header(header);
+}
+
+void state_reader::backup(const origin& from, const pb::Query& q, node_id has_state, answers& out) {
+  const auto id = q.backup().id();
+  if (id == 0 && has_state) {
+    pb::Answer a;
+    a.set_index(machine_.applied_index().value());
+    complete_header(a);
+    out.list.push_back({from, left_to_peer(from, a)});
+    return;
+  }
+  const auto code =
+      id == 0 ? backups_.begin(system_, from, q.who(), machine_) : backups_.go_on(from, id);
+  if (code == errc::ok) return;
+  auto e = code == errc::overloaded
+               ? make_error(code, "this node is already sending as many backups as it can")
+               : make_error(code, "this node does not have that backup any more", "begin again");
+  if (code == errc::overloaded) e.retry_after_ms = 1000;
+  refuse(from, e);
+}
+
+/// Who asks this node for what it knows is told that its VMs stand still without its lease.
+state::list_options state_reader::options_for(const pb::Query& q) const {
+  const auto ended = q.stale() ? lease_ended_ms() : std::nullopt;
+  const bool names_nodes = q.has_node_list() || q.has_vm_list() || q.has_task_list() ||
+                           q.has_task_show() || q.has_cluster_plan();
+  return {.without_lease = ended ? facts_.self : node_id{},
+          .since_ms = ended.value_or(0),
+          .see = names_nodes ? look_around(facts_) : state::eyes{},
+          .now_ms = unix_time_ms()};
+}
+
+/// By the wall clock; 0: it has had none since the host was started. Nothing: it has one.
+std::optional<std::int64_t> state_reader::lease_ended_ms() const {
+  const auto now = net::boottime_ns();
+  const auto ends = facts_.lease_ends_ns.load(std::memory_order_relaxed);
+  if (now < ends) return std::nullopt;
+  return ends == 0 ? 0 : unix_time_ms() - static_cast<std::int64_t>((now - ends) / 1'000'000);
+}
+
+void state_reader::correct_vm(pb::Answer& a, bool stale) const {
+  if (!a.has_vm() || a.vm().node() == 0) return;
+  const node_id where{a.vm().node()};
+  const auto ended = lease_ended_ms();
+  if (stale && where == facts_.self && ended)
+    return state::show_without_lease(*a.mutable_vm(), *ended);
+  const auto see = look_around(facts_);
+  const auto node = machine_.node(where);
+  if (see && node && !does_answer(*node, see(where)))
+    state::show_silent(*a.mutable_vm(), state::names_of(*machine_.inventory()));
+}
+
+error state_reader::no_data() const {
+  return make_error(errc::invalid_state,
+                    "node " + to_string(facts_.self) + " is a witness: it has no data",
+                    "leave --stale out, or ask another node");
+}
+
+void state_reader::complete_header(pb::Answer& a) const {
+  a.set_node(facts_.self.value());
+  a.set_term(facts_.flags->term().value());
+}
+
+// Raft has published its view for this question: what the members have and what is committed are of
+// one moment, and nothing that was committed later is applied yet.
+void state_reader::cluster_status(const status_query& question) {
+  pb::Query q;
+  CHECK(parse(q, question.query->body()));  // it was when it came
+  auto a = std::make_shared<pb::Answer>();
+  machine_.answer(q, *a);
+  complete_header(*a);
+  auto& status = *a->mutable_status();
+  const auto view = facts_.raft.load();
+  status.set_cluster_id(facts_.cluster.value());
+  if (view) complete_status(*view, facts_, *machine_.inventory(), status);
+  if (q.who().outside()) return answer(question.from, as_seen_from_outside(*a, q.who().node()));
+  status.set_applied_index(machine_.applied_index().value());
+  status.set_voters(machine_.voters_wanted());
+  status.set_failover_after_seconds(machine_.failover_after_seconds());
+  const auto vouched = vouched_witnesses(facts_);
+  auto& behind = *status.mutable_behind();
+  for (const auto id : vouched)
+    behind.erase(std::remove(behind.begin(), behind.end(), id), behind.end());
+  const reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+  if (const auto survey = facts_.witness ? nullptr : survey_for_status(now))
+    *status.mutable_reserve() =
+        survey->shown(now.of, look_around(facts_), machine_.rights_of(q.who()));
+  post(to_.cache, complete_answer{question.from, std::move(a), machine_.inventory(), nullptr});
+}
+
+void state_reader::look_at_reserve() {
+  reserve_question now{machine_.for_hosts(), machine_.applied_index(), survey_};
+  if (const auto latest = survey_->load(); !latest || !latest->is_of(now.of))
+    post(to_.planner, reserve_wanted{std::make_shared<reserve_question>(std::move(now))});
+}
+
+/// What the state says of a VM that it does not have, at which index.
+pb::Answer state_reader::no_vm(const std::string& tenant, const std::string& name) const {
+  pb::Query q;
+  q.mutable_vm_show()->set_tenant(tenant);
+  q.mutable_vm_show()->set_name(name);
+  pb::Answer a;
+  machine_.answer(q, a);
+  complete_header(a);
+  return a;
+}
+
+void state_reader::explain(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  const auto& wanted = q.vm_explain();
+  auto vm = machine_.vm(wanted.tenant(), wanted.name());
+  if (!vm) {
+    answer(from, no_vm(wanted.tenant(), wanted.name()));
+    return;
+  }
+  if (vm->has_move() || state::is_about_leaving(*machine_.inventory(), *vm, wanted)) {
+    pb::Answer a;  // asked now and then: nobody keeps it
+    machine_.answer(q, a);
+    if (a.has_decision())
+      explain_as_seen(look_around(facts_), *machine_.inventory(), *vm, *a.mutable_decision());
+    complete_header(a);
+    answer(from, a);
+    return;
+  }
+  auto a = std::make_shared<pb::Answer>();
+  complete_header(*a);
+  a->set_index(machine_.applied_index().value());
+  post(to_.cache, complete_answer{from, std::move(a), machine_.inventory(), std::move(vm)});
+}
+
+/// The VM, where it is on this node; else null, and whoever asked hears from the node that has it,
+/// or that nobody has: `what_follows` from that.
+vm_ptr state_reader::vm_here(const origin& from, const pb::VmRef& wanted, const char* what_follows,
+                             const frame_ptr& frame) {
+  auto vm = machine_.vm(wanted.tenant(), wanted.name());
+  if (!vm) {
+    answer(from, no_vm(wanted.tenant(), wanted.name()));
+    return nullptr;
+  }
+  const node_id where{vm->node()};
+  if (where == facts_.self) return vm;
+  if (!where) {
+    pb::Answer a;
+    complete_header(a);
+    a.set_index(machine_.applied_index().value());
+    a.set_error(static_cast<std::uint32_t>(errc::invalid_state));
+    a.set_message("VM '" + wanted.name() + "' is on no node, so " + what_follows);
+    a.set_hint(
+        words::say(state::why_of(*vm), limits::level, state::names_of(*machine_.inventory())));
+    if (vm->desired() == pb::DESIRED_STOPPED)
+      a.set_hint("`vm start " + wanted.name() + "` gives it a node");
+    answer(from, a);
+    return nullptr;
+  }
+  pass_on(from, *vm, frame, where);
+  return nullptr;
+}
+
+void state_reader::pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame,
+                           node_id where) {
+  // It was sent here because another node took this one for the VM's: the VM has moved since.
+  if (frame->header().kind == frame_kind::local && frame->header().target)
+    return refuse(from, make_error(errc::invalid_state, "VM " + vm.spec().name() + " is moving",
+                                   "try again"));
+  auto header = frame->header();
+  header.kind = frame_kind::local;
+  post(to_.router, reroute{from, frame->with_header(header), where});
+}
+
+bool state_reader::answers_us(node_id node) const {
+  if (node == facts_.self) return true;
+  const auto view = facts_.links.load();
+  if (!view) return false;
+  const auto link = std::ranges::find(view->links, node, &link_view::one::node);
+  return link != view->links.end() && link->connected && !link->silent;
+}
+
+/// What the state says; whether somebody listens at the end of an open way, the VM's node finds
+/// out.
+void state_reader::reach(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+  pb::Answer a;
+  machine_.answer(q, a);
+  complete_header(a);
+  const auto& wanted = q.vm_reach();
+  const auto address = parse_ipv4(a.lines().listener());
+  if (!address) return answer(from, a);
+  a.mutable_lines()->clear_listener();
+  pb::VmRef vm;
+  vm.set_tenant(wanted.to_tenant().empty() ? wanted.tenant() : wanted.to_tenant());
+  vm.set_name(wanted.to());
+  const auto untried = [&](const std::string& why) {
+    a.mutable_lines()->add_lines("the port was not tested: " + why);
+    answer(from, a);
+  };
+  const auto there = machine_.vm(vm.tenant(), vm.name());
+  if (there && there->node() != 0 && !answers_us(node_id{there->node()}))
+    return untried("node " + std::to_string(there->node()) + ", where the VM is, does not answer");
+  if (!vm_here(from, vm, "nobody listens", frame)) return;
+  if (facts_.network == nullptr) return answer(from, a);
+  if (port_probes_->load() >= port_probe::most)
+    return untried("this node is already testing as many ports as it can; try again");
+  port_probes_->fetch_add(1);
+  system_.spawn<port_probe, caf::detached>(
+      to_, *facts_.network, from, std::move(a),
+      port_probe::target{*address, static_cast<std::uint16_t>(wanted.port())}, port_probes_);
+}
+
+/// What the VM prints here, and in front of it the last that it printed on the node before. Of one
+/// that is on no node, what it left where it was last.
+void state_reader::logs(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+  const auto& wanted = q.vm_logs();
+  const auto vm = machine_.vm(wanted.tenant(), wanted.name());
+  const node_id former{vm && !vm->traces().empty() ? *vm->traces().rbegin() : 0};
+  if (former && vm->node() == 0) return logs_of_none(from, q, frame, former);
+  pb::VmRef ref;
+  ref.set_tenant(wanted.tenant());
+  ref.set_name(wanted.name());
+  const auto here = vm_here(from, ref, "it has no console", frame);
+  if (!here) return;
+  logs_request r{from, here->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}};
+  if (former && wanted.after().empty() && answers_us(former))
+    logs_with_former(std::move(r), wanted, former);
+  else
+    post(to_.vm, std::move(r));
+}
+
+/// What is left on this node, wherever the VM is now.
+void state_reader::left_logs(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  const auto& wanted = q.vm_left_logs();
+  const auto vm = machine_.vm(wanted.tenant(), wanted.name());
+  if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.name()));
+  post(to_.vm, logs_request{
+                   from, vm->id(), lines_of(wanted), machine_.applied_index(), wanted.after(), {}});
+}
+
+void state_reader::logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
+                                node_id last) {
+  const auto& wanted = asked.vm_logs();
+  pb::Query q;
+  if (asked.has_who()) *q.mutable_who() = asked.who();
+  *q.mutable_vm_left_logs() = wanted;
+  if (last == facts_.self) return left_logs(from, q, frame);
+  if (!answers_us(last))
+    return refuse(from, make_error(errc::unavailable,
+                                   "VM '" + wanted.name() + "' is on no node, and node " +
+                                       state::names_of(*machine_.inventory())(last.value()) +
+                                       ", where it was last, does not answer",
+                                   "see `vm show " + wanted.name() + "`"));
+  auto header = frame->header();
+  header.kind = frame_kind::local;
+  post(to_.router, reroute{from, frame::make(header, to_slice(q)), last});
+}
+
+void state_reader::logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former) {
+  const auto names = state::names_of(*machine_.inventory());
+  const auto border = "---- until here on node " + names(former.value()) + ", from here on node " +
+                      names(facts_.self.value()) + " ----";
+  system_.spawn<former_console>(
+      to_, former, wanted,
+      [&to = to_, here = std::move(here), border](std::vector<std::string> left) mutable {
+        if (!left.empty()) left.push_back(border);
+        here.before = std::move(left);
+        post(to.vm, std::move(here));
+      });
+}
+
+void state_reader::console(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+  pb::VmRef vm;
+  const auto is_about = [&vm](const auto& part) {
+    vm.set_tenant(part.tenant());
+    vm.set_name(part.name());
+  };
+  if (q.has_console_read()) is_about(q.console_read());
+  if (q.has_console_write()) is_about(q.console_write());
+  if (q.has_guest_exec()) is_about(q.guest_exec());
+  if (q.has_guest_file()) is_about(q.guest_file());
+  if (q.has_screen()) is_about(q.screen());
+  const bool for_agent = q.has_guest_exec() || q.has_guest_file();
+  const bool is_passed_on = frame->header().kind == frame_kind::local && frame->header().target;
+  if (for_agent && is_passed_on && !machine_.vm(vm.tenant(), vm.name())) {
+    // Who has sent it here knows the VM: this node has yet to apply its creation.
+    auto why = make_error(errc::invalid_state, "VM '" + vm.name() + "' is not on its node yet");
+    why.retry_after_ms = guest_limits::ask_again_ms;
+    return refuse(from, why);
+  }
+  const char* lacks = q.has_screen() ? "its screen shows nothing" : "it has no console";
+  if (const auto here = vm_here(from, vm, for_agent ? "no guest runs" : lacks, frame))
+    post(to_.vm,
+         console_request{from, here->id(), machine_.applied_index(), with_own_memory(frame)});
+}
+
+/// It is taken where its VM is. Of a VM that is on no node, or is stopped on one that does not
+/// answer: where its disks are, or here.
+void state_reader::snapshot(const origin& from, const pb::SnapshotTake& wanted,
+                            const frame_ptr& frame) {
+  const auto vm = machine_.vm(wanted.tenant(), wanted.vm());
+  if (!vm) return answer(from, no_vm(wanted.tenant(), wanted.vm()));
+  const auto take_on = [&](node_id node) {
+    if (node != facts_.self) return pass_on(from, *vm, frame, node);
+    post(to_.images, local_query{from, with_own_memory(frame)});
+  };
+  const node_id own{vm->node()};
+  if (own && (answers_us(own) || !blixard::vm::is_at_rest(*vm))) return take_on(own);
+  const auto homes = state::homes_of(*vm, machine_.inventory()->level);
+  if (homes.empty()) return take_on(own ? own : facts_.self);
+  if (std::ranges::find(homes, facts_.self.value()) != homes.end()) return take_on(facts_.self);
+  const auto no = [&](std::uint64_t node, const char* why, const char* hint) {
+    refuse(from, make_error(errc::unavailable,
+                            "the disks of VM '" + wanted.vm() + "' are on node " +
+                                state::names_of(*machine_.inventory())(node) + ", which " + why,
+                            hint));
+  };
+  for (const auto home : homes)
+    if (copies_without_vm(facts_, node_id{home})) return take_on(node_id{home});
+  const auto older =
+      std::ranges::find_if(homes, [&](std::uint64_t home) { return answers_us(node_id{home}); });
+  if (older == homes.end()) return no(homes.front(), "does not answer", "see `node list`");
+  no(*older, "runs an older version", "upgrade that node, or start the VM first");
+}
+
+/// What is about files of images.
+void state_reader::about_images(const origin& from, const pb::Query& q, const frame_ptr& frame) {
+  if (q.job_start().has_snapshot()) return snapshot(from, q.job_start().snapshot(), frame);
+  if (q.job_start().has_restore()) tell_targets(machine_, facts_);
+  post(to_.images, local_query{from, with_own_memory(frame)});
+}
+
+void state_reader::about_stores(const origin& from, const pb::Query& q,
+                                const frame_ptr& /*frame*/) {
+  auto a = answer_errand(machine_, facts_, to_, q);
+  complete_header(a);
+  answer(from, a);
+}
+
+void state_reader::metrics_text(const origin& from, const pb::Query& q,
+                                const frame_ptr& /*frame*/) {
+  pb::Answer head;
+  complete_header(head);
+  head.set_index(machine_.applied_index().value());
+  system_.spawn<series_reader>(to_, *facts_.registry, from, std::move(head), q.metrics().filter());
+}
+
+void state_reader::digest(const origin& from, const pb::Query& q, const frame_ptr& /*frame*/) {
+  const log_index wanted{q.digest().index()};
+  if (wanted > machine_.applied_index()) {
+    if (digests_.size() >= digests_max) {
+      auto e = make_error(errc::overloaded, "too many clients wait for a digest");
+      e.retry_after_ms = 100;
+      refuse(from, e);
+      return;
+    }
+    digests_.push_back({wanted, from});
+    return;
+  }
+  send_digest(from);
+}
+
+void state_reader::send_digest(const origin& to) {
+  pb::Query q;
+  q.mutable_digest();
+  pb::Answer a;
+  machine_.answer(q, a);
+  complete_header(a);
+  answer(to, a);
+}
+
+void state_reader::entry_applied() {
+  if (digests_.empty()) return;
+  std::erase_if(digests_, [this](const waiting_digest& w) {
+    if (w.index > machine_.applied_index()) return false;
+    send_digest(w.from);
+    return true;
+  });
+}
+
+void state_reader::expire(std::uint64_t now_ns) {
+  std::erase_if(digests_, [&](const waiting_digest& w) { return w.from.is_late(now_ns); });
+  reads_.expire(now_ns);
+  if (!followers_.empty()) serve_followers(now_ns);
+}
+
+}  // namespace blixard::actors

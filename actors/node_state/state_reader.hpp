@@ -1,0 +1,146 @@
+// Answers questions from the replicated state, for the node-state actor: what the state machine
+// answers alone, and what needs another actor's part (summaries and plans from the cache, consoles
+// from the VM actor). Owns what waits: reads for their turn, digests for their index, backups for
+// who fetches them.
+//
+// Lists are made away from the loop (list_worker.hpp), but for their first pieces, which often are
+// all: whoever writes waits for no more than these, however much others list.
+#pragma once
+
+#include <atomic>
+#include <caf/actor_system.hpp>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "actors/links.hpp"
+#include "actors/node_state/backup.hpp"
+#include "actors/node_state/dry_runs.hpp"
+#include "actors/node_state/failover_reserve.hpp"
+#include "actors/node_state/read_scheduler.hpp"
+#include "actors/node_state/state_metrics.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::actors {
+
+class state_reader {
+ public:
+  /// `takes_answers`: whether more should be made for a connection or peer; null: always.
+  state_reader(caf::actor_system& system, const links& to, const shared_facts& facts,
+               const state_metrics& metrics, const state::machine& machine,
+               std::function<bool(const asker&)> takes_answers)
+      : system_(system),
+        to_(to),
+        facts_(facts),
+        metrics_(metrics),
+        machine_(machine),
+        reads_(std::move(takes_answers)) {}
+
+  /// The state that they have to see is here.
+  void read(const ready_reads& r);
+  void local(const local_query& q);
+  void cluster_status(const status_query& question);
+  /// Digests are of the state at one index.
+  void entry_applied();
+  /// The state is replaced by another one: lists of the former begin anew.
+  void drop_lists() { reads_.drop_lists(); }
+  /// Sockets may have room again, and there is time for what waits.
+  void end_turn();
+  /// Has the planner look whether one host may fail, if VMs or nodes have changed.
+  void look_at_reserve();
+  /// Forgets what nobody waits for any more.
+  void expire(std::uint64_t now_ns);
+
+ private:
+  static constexpr std::size_t digests_max = 256;
+  struct waiting_digest {
+    log_index index;
+    origin from;
+  };
+
+  static constexpr std::size_t followers_max = 1024;
+  struct follower {
+    origin from;
+    frame_ptr query;  // that does not wait
+    log_index after;
+    std::uint64_t until_ns = 0;
+  };
+
+  // --- state_reader_events.cpp
+  /// True: it is taken care of.
+  [[nodiscard]] bool waits_for_events(const origin& from, const pb::Query& q,
+                                      const frame_ptr& frame);
+  void serve_followers(std::uint64_t now_ns);
+  void note_read(const origin& from, const pb::Query& q, const frame_ptr& frame, errc refusal);
+
+  void serve(const origin& from, const frame_ptr& query, answers& out);
+  void evaluate(const origin& from, const frame_ptr& query, answers& out);
+  void begin_list(list_read r, answers& out);
+  void wait(const origin& from, const frame_ptr& query, bool for_a_list);
+  /// Who answers a question that is not the state machine's alone.
+  enum class uses : std::uint8_t { nothing, data };  // of this node: a witness has none
+  struct rule {
+    pb::Query::QCase what;
+    uses it_uses;
+    state::query_needs needs;
+    void (state_reader::*answer)(const origin&, const pb::Query&, const frame_ptr&);
+  };
+  [[nodiscard]] static const rule* rule_of(pb::Query::QCase what);
+  [[nodiscard]] std::optional<error> refusal_of(const pb::Query& q, const rule* special) const;
+  void answer_query(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
+  void ask_state(const origin& from, const pb::Query& q, const frame_ptr& frame, answers& out);
+  void ask_raft(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void ask_hosts(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void whoami(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void trial(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void ask_cache(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  [[nodiscard]] static frame_ptr left_to_peer(const origin& from, const pb::Answer& head);
+  void backup(const origin& from, const pb::Query& q, node_id has_state, answers& out);
+  [[nodiscard]] state::list_options options_for(const pb::Query& q) const;
+  [[nodiscard]] std::optional<std::int64_t> lease_ended_ms() const;
+  /// What its node has not told the cluster.
+  void correct_vm(pb::Answer& a, bool stale) const;
+  [[nodiscard]] error no_data() const;
+  void complete_header(pb::Answer& a) const;
+  void digest(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void send_digest(const origin& to);
+  void explain(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  [[nodiscard]] bool answers_us(node_id node) const;
+  void reach(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void left_logs(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void logs_of_none(const origin& from, const pb::Query& asked, const frame_ptr& frame,
+                    node_id last);
+  void logs_with_former(logs_request here, const pb::VmLogs& wanted, node_id former);
+  void console(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  [[nodiscard]] vm_ptr vm_here(const origin& from, const pb::VmRef& vm, const char* what_follows,
+                               const frame_ptr& frame);
+  void pass_on(const origin& from, const pb::Vm& vm, const frame_ptr& frame, node_id where);
+  void snapshot(const origin& from, const pb::SnapshotTake& wanted, const frame_ptr& frame);
+  void about_images(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void about_stores(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void metrics_text(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void about_figures(const origin& from, const pb::Query& q, const frame_ptr& frame);
+  void answer(const origin& to, const pb::Answer& a);
+  void refuse(const origin& to, const error& e);
+  [[nodiscard]] pb::Answer no_vm(const std::string& tenant, const std::string& name) const;
+
+  caf::actor_system& system_;
+  const links& to_;
+  const shared_facts& facts_;
+  const state_metrics& metrics_;
+  const state::machine& machine_;
+  read_turns reads_;
+  std::vector<waiting_digest> digests_;  // for an index that is not applied yet; bounded
+  std::vector<follower> followers_;
+  log_index followed_to_;  // the last event when they were looked at
+  backups backups_{to_, facts_};
+  trials trials_{to_, facts_};
+  const std::shared_ptr<latest_survey> survey_ = std::make_shared<latest_survey>();
+  const std::shared_ptr<std::atomic<int>> port_probes_ = std::make_shared<std::atomic<int>>(0);
+};
+
+}  // namespace blixard::actors

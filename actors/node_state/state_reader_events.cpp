@@ -1,0 +1,74 @@
+// The state reader's part of events: questions that wait for one, and notes of reads (audit.hpp).
+//
+// A question that waits holds nothing but its frame. When its time has come it is asked again
+// without the wait, so rights are judged by the state that answers it.
+#include <algorithm>
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/node_state/state_reader.hpp"
+#include "actors/post.hpp"
+#include "actors/routing/audit.hpp"
+#include "runtime/describe/events.hpp"
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::actors {
+
+bool state_reader::waits_for_events(const origin& from, const pb::Query& q,
+                                    const frame_ptr& frame) {
+  constexpr std::uint64_t wait_max_ms = 5000;
+  constexpr std::uint64_t answer_ms = 300;  // for a tick, and the way back
+  const auto& wanted = q.event_list();
+  if (wanted.wait_ms() == 0 || !wanted.has_after() ||
+      machine_.last_event_index().value() > wanted.after())
+    return false;
+  if (followers_.size() >= followers_max) {
+    auto e = make_error(errc::overloaded, "too many clients wait for events on this node",
+                        "ask another node");
+    e.retry_after_ms = 1000;
+    refuse(from, e);
+    return true;
+  }
+  auto wait_ms = std::min<std::uint64_t>(wanted.wait_ms(), wait_max_ms);
+  if (const std::uint64_t has_ms = frame->header().deadline_ms; has_ms != 0)
+    wait_ms = std::min(wait_ms, has_ms - std::min(has_ms, answer_ms));
+  pb::Query at_once = q;
+  at_once.mutable_event_list()->clear_wait_ms();
+  followers_.push_back({from, frame::make(frame->header(), to_slice(at_once)),
+                        log_index{wanted.after()}, net::monotonic_ns() + wait_ms * 1'000'000});
+  return true;
+}
+
+void state_reader::serve_followers(std::uint64_t now_ns) {
+  followed_to_ = machine_.last_event_index();
+  answers out;
+  for (auto all = std::exchange(followers_, {}); auto& one : all) {
+    if (followed_to_ <= one.after && now_ns < one.until_ns)
+      followers_.push_back(std::move(one));
+    else
+      serve(one.from, one.query, out);
+  }
+  if (!out.list.empty()) post(to_.router, std::move(out));
+}
+
+/// A query may pass several nodes: the one that carries it out says so, or the one that refuses it.
+void state_reader::note_read(const origin& from, const pb::Query& q, const frame_ptr& frame,
+                             errc refusal) {
+  pb::Event note;
+  if (!describe(q, facts_.self, note)) return;
+  if (refusal == errc::ok) {
+    if (note.why().code() == pb::Why::COMMAND) return;  // a job, whose task has its events
+    const auto vm = note.noun() == words::a_vm ? machine_.vm(note.tenant(), note.name()) : nullptr;
+    const bool is_left_to_peer = q.has_backup() && from.peer && frame->header().target == from.peer;
+    if (is_left_to_peer ||
+        (note.noun() == words::a_vm && (!vm || node_id{vm->node()} != facts_.self)))
+      return;
+  } else if (refusal != errc::permission_denied) {
+    return;
+  }
+  note.set_error(static_cast<std::uint32_t>(refusal));
+  const frame_header header{.kind = frame_kind::local, .request = note_offered};
+  post(to_.router, local_request{frame::make(header, to_slice(note)), nullptr});
+}
+
+}  // namespace blixard::actors

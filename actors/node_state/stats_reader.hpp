@@ -1,0 +1,27 @@
+// Answers a question about figures from what this node's recorder has. That takes its lock, and
+// milliseconds for thousands of VMs: not on the loop. Ends with that.
+#pragma once
+
+#include <caf/event_based_actor.hpp>
+#include <functional>
+
+#include "actors/links.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::actors {
+
+class figures_reader final : public caf::event_based_actor {
+ public:
+  using maker = std::function<pb::Answer()>;
+
+  figures_reader(caf::actor_config& config, const links& to, origin from, maker answer);
+
+  caf::behavior make_behavior() override;
+
+ private:
+  const links& to_;
+  const origin from_;
+  const maker answer_;
+};
+
+}  // namespace blixard::actors

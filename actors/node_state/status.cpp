@@ -1,0 +1,128 @@
+#include "actors/node_state/status.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::actors {
+namespace {
+
+void show_progress(const raft::peer_status& p, pb::MemberStatus& m) {
+  m.set_match_index(p.match.value());
+  m.set_rank(p.rank);
+  m.set_progress(std::string(raft::to_string(p.state)));
+  m.set_inflight(p.inflight);
+  m.set_inflight_bytes(p.inflight_bytes);
+  m.set_window_messages(p.window_messages);
+  m.set_window_bytes(p.window_bytes);
+  m.set_ack_delay_us(p.delay_us);
+}
+
+// Of a list in the order of ids, which may have thousands.
+template <class List, class Id>
+auto find_in(const List& list, node_id id, Id id_of) -> decltype(list.data()) {
+  const auto it = std::ranges::lower_bound(list, id, {}, id_of);
+  return it != list.end() && std::invoke(id_of, *it) == id ? &*it : nullptr;
+}
+
+std::string_view role_in(const raft_view& view, node_id id, const raft::peer_status* peer) {
+  if (peer == nullptr && !view.conf.contains(id)) return "none";
+  if (id == view.leader) return "leader";
+  if (peer != nullptr ? peer->learner : !view.conf.is_voter(id)) return "learner";
+  return view.conf.is_witness(id) ? "witness" : "follower";
+}
+
+bool is_linked(const link_view* links, node_id id) {
+  if (links == nullptr) return true;
+  const auto* link = find_in(links->links, id, &link_view::one::node);
+  return link != nullptr && link->connected && !link->silent;
+}
+
+/// As a node sees the others and itself.
+state::node_sight sight_of(const raft_view& view, const link_view* links, node_id id, bool itself) {
+  const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
+  state::node_sight out;
+  out.linked = itself || is_linked(links, id);
+  // Answers to its heartbeats tell a leader. Others have their links, and who leads may be silent.
+  out.answers = itself || (peer != nullptr ? peer->recent_active : out.linked);
+  out.witness =
+      peer != nullptr ? peer->witness : view.conf.is_voter(id) && view.conf.is_witness(id);
+  out.recovering = (itself && view.recovering) || (peer != nullptr && peer->recovering);
+  out.votes = view.conf.is_voter(id);
+  out.disk_full = itself && view.disk_full;
+  return out;
+}
+
+/// When the certificate ends that a node has shown this one; 0: not known. A witness does not
+/// register its own.
+std::int64_t certificate_shown(const shared_facts& facts, node_id id) {
+  if (id == facts.self) return facts.certificate_ends.load(std::memory_order_relaxed);
+  const auto view = facts.links.load();
+  const auto* link = view ? find_in(view->links, id, &link_view::one::node) : nullptr;
+  return link != nullptr ? link->certificate_ends : 0;
+}
+
+/// By this node's clock: whoever reads it may have another one. The others are nobody's concern
+/// yet.
+void keep_if_it_ends_soon(pb::MemberStatus& m) {
+  constexpr std::int64_t soon_s = 14 * 86'400;
+  if (m.certificate_ends() - unix_time_ms() / 1000 > soon_s) m.clear_certificate_ends();
+}
+
+void count_as_seen(const state::census& seen, pb::Summary& summary) {
+  summary.set_nodes_healthy(seen.healthy);
+  state::to_proto(seen.capacity, *summary.mutable_total());
+  state::to_proto(seen.allocated, *summary.mutable_used());
+}
+
+}  // namespace
+
+state::eyes look_around(const shared_facts& facts) {
+  const auto view = facts.raft.load();
+  if (!view) return {};
+  const bool has_lease =
+      facts.witness || net::boottime_ns() < facts.lease_ends_ns.load(std::memory_order_relaxed);
+  return [view, links = facts.links.load(), self = facts.self, has_lease](node_id id) {
+    auto out = sight_of(*view, links.get(), id, id == self);
+    out.cut_off = id == self && !has_lease;
+    return out;
+  };
+}
+
+void complete_status(const raft_view& view, const shared_facts& facts,
+                     const state::inventory& nodes, pb::ClusterStatus& status) {
+  const auto see = look_around(facts);
+  status.set_leader(view.leader.value());
+  status.set_term(view.term.value());
+  status.set_commit_index(view.commit.value());
+  status.set_reads(view.lease_reads ? "lease" : "quorum");
+  for (auto& m : *status.mutable_members()) {
+    const node_id id{m.id()};
+    const auto* peer = find_in(view.peers, id, &raft::peer_status::id);
+    m.set_role(std::string{role_in(view, id, peer)});
+    if (peer != nullptr) show_progress(*peer, m);
+    if (view.conf.is_witness(id)) m.set_certificate_ends(certificate_shown(facts, id));
+    keep_if_it_ends_soon(m);
+    if (const auto* node = nodes.find(id))
+      m.set_state(std::string{to_string(condition_of(*node->facts, see(id)))});
+  }
+  count_as_seen(count_nodes(nodes, see), *status.mutable_summary());
+}
+
+std::vector<std::uint64_t> vouched_witnesses(const shared_facts& facts) {
+  std::vector<std::uint64_t> out;
+  const auto raft = facts.raft.load();
+  const auto view = facts.links.load();
+  if (!raft || !view) return out;
+  for (const auto& l : view->links)
+    if (l.connected && l.level >= limits::level && raft->conf.is_witness(l.node))
+      out.push_back(l.node.value());
+  return out;
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,99 @@
+// The raft actor: the node's member of the cluster (runtime/consensus/member/member.hpp) between
+// the other actors. It turns their messages into calls and what the member asks for into messages,
+// and is the only writer of the published Raft flags.
+//
+//   router, wal, node-state ── messages ──► member ── consensus::surroundings ──► messages to them
+//                                             ▲
+//                        flush, to itself ────┘   everything that arrived before it is in one
+//                        output
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "actors/hosted.hpp"
+#include "actors/links.hpp"
+#include "actors/raft/raft_metrics.hpp"
+#include "messages/byte_limits.hpp"
+#include "runtime/consensus/member/member.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
+
+namespace blixard::actors {
+
+struct raft_options {
+  std::uint64_t tick_ns = 0;           // of the loop's timer that sends tick_atom
+  std::uint64_t snapshot_entries = 0;  // take one after so many applied entries
+  std::uint64_t snapshot_log_bytes = limits::snapshot_log_bytes;
+  std::uint64_t snapshot_rate = 0;  // bytes per second to all peers together; 0: no limit
+  /// What a former process received of a snapshot.
+  std::optional<storage::incoming_snapshot> incoming;
+  std::string advertise;         // of this node
+  std::string snapshot_dir;      // where the store puts them, for a person
+  bool adaptive_window = false;  // tell the core the time, so that windows adapt
+  std::function<void(int, const std::string&)> fatal;
+  routing::buffer_pool* pool = nullptr;  // of the loop; null: the heap
+};
+
+class raft_driver final : public hosted<raft_actor::base>, private consensus::surroundings {
+ public:
+  raft_driver(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+              net::loop* loop, raft_options options, const raft::config& core_config,
+              const raft::disk_state& disk, log_index applied);
+
+  behavior_type make_behavior() override;
+
+ private:
+  // consensus::surroundings
+  [[nodiscard]] std::uint64_t now_ns() const override;
+  [[nodiscard]] std::uint64_t boottime_ns() const override;
+  [[nodiscard]] std::int64_t unix_ms() const override;
+  void flush_soon() override;
+  void persist(persist_request&& request) override;
+  void compact(log_index through) override { send(to_.wal, compact_request{through}); }
+  void keep(keep_chunk&& chunk) override { send(to_.wal, std::move(chunk)); }
+  void forget_damage() override { send(to_.wal, repaired_atom::value); }
+  void apply(committed&& batch) override { send(to_.state, std::move(batch)); }
+  void install(const snapshot& s) override { send(to_.state, install_snapshot{s}); }
+  void read(ready_reads&& r) override { send(to_.state, std::move(r)); }
+  void take_snapshot(const conf_state& conf) override;
+  [[nodiscard]] std::string describe(const snapshot& s) const override;
+  void send(to_peers&& frames) override { send(to_.router, std::move(frames)); }
+  void grant(const consensus::lease_request& asked, std::uint64_t lease_ns) override;
+  [[nodiscard]] bool is_there(node_id id) const override;
+  [[nodiscard]] tl::expected<node_id, error> who_is_at(const std::string& address) const override;
+  [[nodiscard]] std::uint32_t level() const override;
+  void refuse(const origin& to, const error& why) override;
+  void done(const origin& to, const std::string& message) override;
+  void route(const origin& from, frame_ptr frame) override;
+  void leader_changed(node_id leader, blixard::term term) override;
+  void view_changed() override;
+  void note(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) override;
+  void end(int code, const std::string& why) override { options_.fatal(code, why); }
+
+  using hosted::send;
+
+  void renew_lease(const lease_frame& f);
+  void count(consensus::fact what, std::uint64_t a);
+  void log(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) const;
+  void publish();
+  void show_members(const conf_state& conf);
+  void show_spare(const raft_view& view);
+  void show_peer(const raft::peer_status& p);
+
+  const links& to_;
+  shared_facts& facts_;
+  net::loop* loop_;
+  raft_options options_;
+  bool lease_reads_;
+  std::uint64_t ticks_ = 0;  // the time, without a loop
+  raft_metrics metrics_;
+  metrics::peer_gauges peers_;  // while this node leads
+  consensus::member member_;
+  bool flush_scheduled_ = false;
+  node_id last_leader_;
+  published_raft published_;
+};
+
+}  // namespace blixard::actors

@@ -1,0 +1,134 @@
+#include "actors/raft/wal.hpp"
+
+#include <spdlog/spdlog.h>
+#include <caf/send.hpp>
+
+#include <algorithm>
+#include <chrono>
+
+#include "actors/watchdog.hpp"
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::actors {
+
+using metrics::metric;
+
+wal::wal(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+         std::unique_ptr<storage::store> disk, fatal_fn fatal)
+    : hosted(config, where),
+      to_(to),
+      disk_(*this, std::move(disk), {}),
+      fatal_(std::move(fatal)),
+      sync_duration_(facts.registry->histogram<metric::wal_fsync_duration>()),
+      sync_entries_(facts.registry->histogram<metric::wal_sync_entries>()),
+      syncs_(facts.registry->counter<metric::wal_syncs>()),
+      records_(facts.registry->counter<metric::wal_records>()),
+      bytes_(facts.registry->counter<metric::wal_bytes>()),
+      segments_(facts.registry->gauge<metric::wal_segments>()),
+      waited_binding_(facts.registry->bind<metric::wal_sync_waits>([this] {
+        return static_cast<double>(waited_.load(std::memory_order_relaxed)) /
+               static_cast<double>(storage::sync_waits::one);
+      })) {
+  set_exception_handler(must_not_throw("wal"));
+}
+
+wal::behavior_type wal::make_behavior() {
+  return {
+      [this](persist_request& request) { collect(request); },
+      [this](sync_atom) { write_and_sync(); },
+      [this](store_snapshot& request) {
+        filer_ = std::move(request.filer);
+        disk_.store(std::move(request.snap));
+      },
+      [this](const snapshot_filed& f) { disk_.place(*f.filing); },
+      [this](const keep_chunk& c) { keep(c); },
+      [this](const compact_request& request) { disk_.compact(request.through); },
+      [this](repaired_atom) { disk_.forget_damage(); },
+  };
+}
+
+void wal::on_exit() {
+  disk_.close();
+  filer_ = nullptr;
+}
+
+void wal::collect(persist_request& request) {
+  disk_.add(std::move(request));
+  if (!std::exchange(sync_queued_, true)) send(this, sync_atom::value);
+}
+
+void wal::write_and_sync() {
+  sync_queued_ = false;
+  if (disk_.idle()) late_queued_ = false;
+  started_ns_ = net::monotonic_ns();
+  if (disk_.begin(started_ns_)) disk_.finish(started_ns_);
+  const std::chrono::nanoseconds pause(disk_.pause_ns());
+  if (pause.count() == 0) return;
+  if (!std::exchange(disk_.refused() ? sync_queued_ : late_queued_, true))
+    delayed_send(this, pause, sync_atom::value);
+}
+
+void wal::keep(const keep_chunk& c) {
+  if (const auto kept = disk_.keep(c); !kept)
+    spdlog::warn("a part of a snapshot could not be stored: {}", kept.error().message);
+}
+
+// ---------------------------------------------------------------- what became of it
+
+void wal::written(const std::vector<persist_request>& what, persist_seq last, bool synced) {
+  const auto now = net::monotonic_ns();
+  if (synced) count_waits(what, now);
+  const auto took = now - started_ns_;
+  send<caf::message_priority::high>(to_.raft, persisted{last, took});
+  if (!synced) return;
+  std::size_t entries = 0;
+  for (const auto& w : what) entries += w.entries.size();
+  account(took, entries);
+}
+
+void wal::space_is(const disk_space& now, const std::string& news) {
+  if (!news.empty()) spdlog::log(now.full ? spdlog::level::err : spdlog::level::info, news);
+  send<caf::message_priority::high>(to_.raft, disk_space{now});
+}
+
+void wal::file(snapshot_filing&& filing) {
+  caf::anon_send(std::exchange(filer_, nullptr),
+                 file_snapshot{std::make_shared<snapshot_filing>(std::move(filing))});
+}
+
+void wal::stored(snapshot&& s) {
+  filer_ = nullptr;
+  send(to_.raft, snapshot_stored{std::move(s)});
+}
+
+void wal::not_stored(log_index index, const storage::storage_error& why) {
+  filer_ = nullptr;
+  spdlog::warn("snapshot at {} not stored: {}", index.value(), why.message);
+  send(to_.raft, snapshot_stored{});
+}
+
+void wal::failed(const storage::storage_error& why) {
+  fatal_(storage::exit_code(why.code), why.message);
+}
+
+void wal::count_waits(const std::vector<persist_request>& what, std::uint64_t now) {
+  std::uint64_t sum = 0;
+  for (const auto& w : what)
+    sum += w.entries.size() * (w.asked_ns == 0 ? storage::sync_waits::one : waits_.of(w.asked_ns));
+  waited_.fetch_add(sum, std::memory_order_relaxed);
+  waits_.synced(started_ns_, now);
+}
+
+void wal::account(std::uint64_t sync_ns, std::size_t entries) {
+  const auto& s = disk_.disk().stats();
+  sync_duration_.observe(sync_ns);
+  sync_entries_.observe(entries);
+  syncs_.add();
+  records_.add(s.entries - written_entries_);
+  bytes_.add(s.bytes - written_bytes_);
+  written_entries_ = s.entries;
+  written_bytes_ = s.bytes;
+  segments_.set(s.segments);
+}
+
+}  // namespace blixard::actors

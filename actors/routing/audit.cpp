@@ -1,0 +1,155 @@
+// See audit.hpp.
+#include "actors/routing/audit.hpp"
+
+#include <string_view>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/describe/text.hpp"
+
+namespace blixard::actors {
+namespace {
+
+constexpr std::size_t noted_name_max_bytes = 128;
+constexpr std::size_t noted_hash_bytes = 6;
+
+template <class Part>
+bool about_vm(const Part& part, pb::Why::Code what, std::string_view detail, pb::Event& note) {
+  note.set_noun("vm");
+  note.set_tenant(words::bounded(tenant_or_default(part.tenant()), noted_name_max_bytes));
+  note.set_name(words::bounded(part.name(), noted_name_max_bytes));
+  note.mutable_why()->set_code(what);
+  if (!detail.empty()) note.mutable_why()->add_names(words::bounded(detail, noted_name_max_bytes));
+  return true;
+}
+
+/// Its arguments may be secrets, also where a whole line was given as one word, or a variable
+/// first.
+std::string_view program_of(std::string_view word) {
+  return word.substr(0, word.find_first_of(" \t\n="));
+}
+
+bool describe_read(const pb::Query& q, pb::Event& note) {
+  if (!q.console_write().data().empty())
+    return about_vm(q.console_write(), pb::Why::TYPED_ON_CONSOLE, {}, note);
+  if (q.screen().step() == pb::ScreenCall::OPEN)
+    return about_vm(q.screen(), pb::Why::OPENED_SCREEN, {}, note);
+  if (const auto& exec = q.guest_exec();
+      !exec.argv().empty() && exec.step() == pb::GuestExec::START)
+    return about_vm(exec, pb::Why::RAN_IN_GUEST, program_of(exec.argv(0)), note);
+  if (const auto& file = q.guest_file(); q.has_guest_file())
+    return about_vm(file, file.read_bytes() != 0 ? pb::Why::READ_IN_GUEST : pb::Why::WROTE_IN_GUEST,
+                    file.path(), note);
+  if (q.has_backup()) {
+    note.set_noun("cluster");
+    note.mutable_why()->set_code(pb::Why::READ_BACKUP);
+    return true;
+  }
+  // Nodes fetch the files of images from each other all the time, and never those of a backup.
+  const auto& hash = q.file_read().hash();
+  if (!q.has_file_read() || (hash.size() == sha256::bytes && q.who().name().empty())) return false;
+  note.set_noun("file");
+  note.set_name(hex_of(std::string_view{hash}.substr(0, noted_hash_bytes)));
+  note.mutable_why()->set_code(pb::Why::READ_DISK_FILE);
+  return true;
+}
+
+/// As the command that would have ended the job.
+bool describe_job(const pb::Query& q, pb::Event& note) {
+  const auto about = [&](const char* noun, std::string_view tenant, std::string_view name) {
+    note.set_noun(noun);
+    if (tenant != "*") note.set_tenant(words::bounded(tenant, noted_name_max_bytes));
+    note.set_name(words::bounded(name, noted_name_max_bytes));
+    *note.mutable_why() = words::make_reason(pb::Why::COMMAND, {pb::Command::kImageAdd});
+    return true;
+  };
+  const auto& job = q.job_start();
+  if (job.has_snapshot()) {
+    about("snapshot", tenant_or_default(job.snapshot().tenant()), job.snapshot().name());
+    note.mutable_why()->add_n(1);
+    note.mutable_why()->add_names(words::bounded(job.snapshot().vm(), noted_name_max_bytes));
+    return true;
+  }
+  if (job.has_restore()) {
+    about("vm", tenant_or_default(job.restore().tenant()), job.restore().vm());
+    note.mutable_why()->set_n(0, pb::Command::kVmCreate);
+    return true;
+  }
+  if (job.has_image()) return about("image", job.image().tenant(), job.image().name());
+  const auto& purpose = q.upload().purpose();
+  return q.upload().has_purpose() && about("image", purpose.tenant(), purpose.name());
+}
+
+}  // namespace
+
+bool describe(const pb::Query& q, node_id node, pb::Event& note) {
+  if (!describe_read(q, note) && !describe_job(q, note)) return false;
+  note.set_node(node.value());
+  *note.mutable_who() = q.who();
+  return true;
+}
+
+pb::Event note_of(const pb::AdminRequest& request, const pb::Who& who) {
+  pb::Event note;
+  *note.mutable_who() = who;
+  note.set_node(request.join().node() | request.remove() | request.transfer());
+  note.set_noun(note.node() != 0 ? "node" : "cluster");
+  note.mutable_why()->set_code(request.has_join()       ? pb::Why::ASKED_TO_ADD_NODE
+                               : request.has_remove()   ? pb::Why::ASKED_TO_REMOVE_NODE
+                               : request.has_transfer() ? pb::Why::ASKED_TO_LEAD
+                                                        : pb::Why::ASKED_FOR_SNAPSHOT);
+  return note;
+}
+
+pb::Event note_of_keys(const pb::Who& who) {
+  pb::Event note;
+  *note.mutable_who() = who;
+  note.set_noun("cluster");
+  note.mutable_why()->set_code(pb::Why::ASKED_FOR_KEYS);
+  return note;
+}
+
+bool audit_notes::offer(const pb::Event& note, std::uint64_t now_ns, std::int64_t unix_ms) {
+  while (!known_since_.empty() && (now_ns - known_since_.front().first >= again_after_ns ||
+                                   known_since_.size() > remembered_max)) {
+    known_.erase(known_since_.front().second);
+    known_since_.pop_front();
+  }
+  pb::Event same = note.error() == 0 ? note : pb::Event{};
+  same.clear_who();
+  same.mutable_who()->set_name(note.who().name());
+  same.mutable_who()->set_node(note.who().node());
+  same.mutable_why()->set_code(note.why().code());
+  auto key = same.SerializeAsString();
+  if (known_.contains(key)) return true;
+  if (waiting_.size() >= waiting_max) return false;
+  known_.insert(key);
+  known_since_.emplace_back(now_ns, std::move(key));
+  pb::Command command;
+  command.set_time_ms(unix_ms);
+  *command.mutable_who() = note.who();
+  *command.mutable_event_note() = note;
+  command.mutable_event_note()->clear_who();
+  waiting_.push_back(to_slice(command));
+  return true;
+}
+
+std::optional<slice> audit_notes::next(std::uint64_t now_ns) {
+  if (waiting_.empty() || is_under_way_ || now_ns < not_before_ns_) return std::nullopt;
+  is_under_way_ = true;
+  return waiting_.front();
+}
+
+void audit_notes::answered(bool is_taken, std::uint64_t now_ns) {
+  if (!std::exchange(is_under_way_, false)) return;
+  if (is_taken)
+    waiting_.pop_front();
+  else
+    not_before_ns_ = now_ns + retry_after_ns;
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,236 @@
+// See authenticator.hpp.
+#include "actors/routing/authenticator.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+
+namespace blixard::actors {
+namespace {
+
+using state::subject;
+
+const pb::Node* row_of(const door_facts& facts, node_id id) {
+  const auto* found = facts.known ? facts.known->nodes->find(id) : nullptr;
+  return found == nullptr ? nullptr : found->facts.get();
+}
+
+/// Whoever had the cluster's own authority can sign itself any id: then the key says who it is.
+bool has_noted_key(const door_facts& facts, node_id id, const std::string& key) {
+  if (id == facts.self && key == facts.own_key) return true;
+  if (!facts.known) return true;
+  const auto noted = facts.known->noted_key(id);
+  return noted.empty() ? facts.known->authorities.empty() : noted == key;
+}
+
+bool is_member(const door_facts& facts, node_id id) {
+  const auto* row = row_of(facts, id);
+  return row != nullptr ? state::is_member(*row) : id == facts.self || facts.conf.contains(id);
+}
+
+visitor::kind by_token(const door_facts& facts, std::int64_t now_ms, visitor& v) {
+  const auto* token = facts.known ? facts.known->token(v.shown->token) : nullptr;
+  if (token == nullptr) return visitor::kind::unknown;
+  v.who.set_token(token->id());
+  v.who.set_name(token->name());
+  if (token->name().empty()) return visitor::kind::invited;  // its claim's time decides
+  v.ends_ms = token->ends_ms();
+  return now_ms < v.ends_ms ? visitor::kind::named : visitor::kind::ended;
+}
+
+visitor::kind by_certificate(const door_facts& facts, visitor& v) {
+  if (!v.shown->holder) return visitor::kind::unknown;
+  const auto& holder = *v.shown->holder;
+  if (holder.as == net::certified::role::client) {
+    v.who.set_name(holder.name);
+    // The first authority comes with the row that leaves strangers nothing.
+    if (facts.signs_itself && !facts.witness && !facts.are_rights_in_force())
+      return visitor::kind::unknown;
+    return visitor::kind::named;
+  }
+  // Until somebody says who may do what, only the certificates of removed nodes count for nothing.
+  const bool was_none = row_of(facts, holder.node) == nullptr && !is_member(facts, holder.node);
+  if (was_none && !facts.are_rights_in_force()) return visitor::kind::named;
+  v.who.set_node(holder.node.value());
+  v.who.set_outside(!is_member(facts, holder.node) ||
+                    !has_noted_key(facts, holder.node, v.shown->key));
+  return v.who.outside() ? visitor::kind::outside : visitor::kind::named;
+}
+
+/// Where nobody has said who may do what, a node with the users' own certificate comes back as it
+/// came first.
+std::optional<error> why_not_join(const door_facts& facts, const visitor& v) {
+  const node_id id{v.who.node()};
+  const auto hint = "an admin of '*' can: node invite --id " + to_string(id);
+  if (!has_noted_key(facts, id, v.shown->key))
+    return make_error(errc::unauthenticated,
+                      "the cluster has not invited node " + to_string(id) + " with this key", hint);
+  if (!facts.are_rights_in_force() || !facts.known->authorities.empty() ||
+      row_of(facts, id) == nullptr)
+    return std::nullopt;
+  bool is_invited = false;
+  facts.known->tokens.for_each([&](const state::token_table::item& i) {
+    is_invited =
+        is_invited || (i.message->host() == id.value() && i.message->ends_ms() > v.since_ms);
+  });
+  if (is_invited) return std::nullopt;
+  return make_error(errc::unauthenticated,
+                    "node " + to_string(id) + " was removed from the cluster", hint);
+}
+
+/// It may ask to join, and what that takes: whether it is known.
+std::optional<error> why_not_from_outside(const door_facts& facts, const visitor& v,
+                                          const frame& request) {
+  const auto kind = request.header().kind;
+  const auto id = v.who.node();
+  pb::AdminRequest admin;
+  if (kind == frame_kind::admin && parse(admin, request.body()) && admin.join().node() == id &&
+      admin.join().itself())
+    return why_not_join(facts, v);
+  pb::Query q;
+  const bool reads = kind == frame_kind::query || kind == frame_kind::local;
+  if (reads && parse(q, request.body()) && q.node_show().id() == id) return std::nullopt;
+  // How a node begins to join. The answer names no other member.
+  if (reads && q.has_cluster_status()) return why_not_join(facts, v);
+  return make_error(
+      errc::permission_denied,
+      is_member(facts, node_id{id})
+          ? "this certificate says node " + std::to_string(id) + ", but that member has another key"
+          : "this is the certificate of node " + std::to_string(id) +
+                ", which is not a member of the cluster",
+      "use the certificate of a member, a client's, or a token");
+}
+
+std::optional<error> takes(const door_facts& facts, const visitor& v, pb::Role role,
+                           std::string_view what) {
+  state::judge j{v.who, facts.known ? facts.known->of(v.who) : state::rights{}};
+  j.takes(role, state::everywhere, what);
+  return j.refusal();
+}
+
+std::optional<error> why_not_by_name(const door_facts& facts, const visitor& v, frame_kind kind,
+                                     subject about) {
+  if (kind == frame_kind::admin) return takes(facts, v, pb::ROLE_ADMIN, "changing the cluster");
+  if (about == subject::key_read) return takes(facts, v, pb::ROLE_VIEWER, "reading keys");
+  if (about == subject::key_write) return takes(facts, v, pb::ROLE_OPERATOR, "writing keys");
+  return std::nullopt;
+}
+
+}  // namespace
+
+bool door_facts::are_rights_in_force() const noexcept { return known && known->is_in_force(); }
+
+void identify(const door_facts& facts, std::int64_t now_ms, visitor& v) {
+  const auto from = v.who.from();
+  v.who.Clear();
+  v.who.set_from(from);
+  v.who.set_via(facts.self.value());
+  v.since_ms = now_ms;
+  v.ends_ms = 0;
+  const bool knows_names = facts.known && facts.known->nodes->level >= state::rights_level;
+  if (!v.shown) {
+    v.is = visitor::kind::named;
+    v.in_all = pb::ROLE_ADMIN;
+    v.who.set_node(facts.self.value());
+    v.is_told = knows_names && facts.are_rights_in_force();
+    v.signature = v.who.SerializeAsString();
+    return;
+  }
+  v.is = v.shown->token.empty() ? by_certificate(facts, v) : by_token(facts, now_ms, v);
+  const auto has = facts.known ? facts.known->of(v.who) : state::rights{};
+  v.in_all = v.is == visitor::kind::named ? has.in(state::everywhere) : pb::ROLE_NONE;
+  v.is_told = knows_names && !facts.witness;
+  v.signature = v.who.SerializeAsString();
+}
+
+std::optional<error> why_not(const door_facts& facts, const visitor& v, const frame& request,
+                             subject about) {
+  if (about == subject::forged)
+    return make_error(errc::permission_denied, "only a node may say who asks");
+  if (!v.shown && about == subject::rights)
+    return make_error(errc::invalid_state,
+                      "this cluster does not use TLS, so it cannot know who asks",
+                      "`blixard init` sets up a cluster with TLS");
+  if (about == subject::unreadable && (v.shown || v.is_told))
+    return make_error(errc::invalid_argument, "not a command or a query");
+  switch (v.is) {
+    case visitor::kind::named:
+      return why_not_by_name(facts, v, request.header().kind, about);
+    case visitor::kind::outside:
+      return why_not_from_outside(facts, v, request);
+    case visitor::kind::invited:
+      if (about == subject::invitation) return std::nullopt;
+      return make_error(
+          errc::permission_denied, "this word is an invitation for a host",
+          "`blixard join WORD` uses it; `token create NAME` makes a word for a person");
+    case visitor::kind::ended:
+      return make_error(errc::unauthenticated,
+                        "token " + v.who.token() + " of " + v.who.name() + " has expired",
+                        "an admin can: token create " + v.who.name());
+    case visitor::kind::unknown:
+      break;
+  }
+  if (v.shown && v.shown->token.empty() && v.shown->holder)
+    return make_error(errc::unavailable, "this node does not know yet who may do what",
+                      "try again");
+  if (facts.witness)
+    return make_error(errc::unavailable,
+                      "node " + to_string(facts.self) + " is a witness, which knows no words",
+                      "ask another node");
+  return make_error(errc::unauthenticated,
+                    "the cluster does not know this word: it was revoked, has ended long ago, or "
+                    "was never one",
+                    about == subject::invitation ? "an admin can: node invite"
+                                                 : "an admin can: token create NAME");
+}
+
+frame_ptr signed_by(std::string_view signature, std::int64_t now_ms, const frame& request) {
+  const auto kind = request.header().kind;
+  const bool reads = kind == frame_kind::query || kind == frame_kind::local;
+  const int field = reads ? int{pb::Query::kWhoFieldNumber} : int{pb::Command::kWhoFieldNumber};
+  const auto time = static_cast<std::uint64_t>(now_ms);
+  const auto body = request.body().text();
+  const auto size = body.size() +
+                    (signature.empty() ? 0 : state::size_of_bytes(field, signature.size())) +
+                    (reads ? 0 : state::size_of_varint(pb::Command::kTimeMsFieldNumber, time));
+  auto memory = buffer::make(size);
+  auto* const begin = memory->data();
+  auto* to = std::copy(body.begin(), body.end(), reinterpret_cast<std::uint8_t*>(begin));
+  if (!reads) to = state::write_varint(pb::Command::kTimeMsFieldNumber, time, to);
+  if (!signature.empty()) state::write_bytes(field, signature, to);
+  return frame::make(request.header(), slice{std::move(memory), begin, size});
+}
+
+void slow_lane::refused(connection_id from, const std::string& name, std::uint64_t now_ns) {
+  for (auto* p : {&connections_[from], &names_[name]}) {
+    p->until_ns = now_ns + lasts_ns;
+    ++p->refusals;
+  }
+}
+
+std::uint64_t slow_lane::wait_ns(connection_id from, const std::string& name,
+                                 std::uint64_t now_ns) {
+  pace* p = nullptr;
+  if (const auto it = connections_.find(from); it != connections_.end()) p = &it->second;
+  if (const auto it = names_.find(name);
+      it != names_.end() && it->second.refusals >= refusals_of_a_name)
+    p = &it->second;
+  if (p == nullptr || now_ns >= p->until_ns) return 0;
+  if (now_ns < p->next_ns) return p->next_ns - now_ns;
+  p->next_ns = now_ns + between_ns;
+  return 0;
+}
+
+void slow_lane::forget(std::uint64_t now_ns) {
+  const auto is_over = [&](const auto& one) { return now_ns >= one.second.until_ns; };
+  std::erase_if(connections_, is_over);
+  std::erase_if(names_, is_over);
+}
+
+}  // namespace blixard::actors

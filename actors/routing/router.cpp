@@ -1,0 +1,642 @@
+#include "actors/routing/router.hpp"
+
+#include <random>
+
+#include "actors/frames.hpp"
+#include "actors/watchdog.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/net/tls/tls_credentials.hpp"
+
+namespace blixard::actors {
+namespace {
+
+using metrics::metric;
+
+routing::lanes_config lane_bounds() {
+  routing::lanes_config c;
+  c.lane[0] = {.max_items = 65'536, .max_bytes = 64 * limits::MiB, .retry_after_ms = 0};
+  c.lane[1] = {.max_items = 65'536, .max_bytes = 256 * limits::MiB, .retry_after_ms = 10};
+  c.lane[2] = {
+      .max_items = limits::proposals_max, .max_bytes = 256 * limits::MiB, .retry_after_ms = 50};
+  c.lane[3] = {.max_items = 4096, .max_bytes = 64 * limits::MiB, .retry_after_ms = 200};
+  return c;
+}
+
+/// The state that an answer was made from.
+log_index index_of(const frame& answer) {
+  pb::Answer a;
+  return log_index{parse(a, answer.body()) ? a.index() : 0};
+}
+
+// Looks at the bytes: field 1 of pb::Answer comes first and is a small varint.
+bool says(errc code, const frame& answer) noexcept {
+  const auto bytes = answer.body().bytes();
+  return bytes.size() >= 2 && bytes[0] == std::byte{0x08} &&
+         bytes[1] == static_cast<std::byte>(code);
+}
+
+}  // namespace
+
+router::router(caf::actor_config& config, host* where, const links& to, shared_facts& facts,
+               net::loop* loop, net::transport* io,
+               std::function<void(const std::vector<member_address>&)> remember,
+               routing::inbound_budget* budget)
+    : hosted(config, where),
+      to_(to),
+      facts_(facts),
+      loop_(loop),
+      io_(io),
+      remember_(std::move(remember)),
+      lanes_(lane_bounds()),
+      budget_(budget),
+      forwarded_count_(facts.registry->counter<metric::router_forwarded>()),
+      overloaded_count_(facts.registry->counter<metric::router_overloaded>()),
+      invalid_count_(facts.registry->counter<metric::router_invalid>()),
+      denied_count_(facts.registry->counter<metric::router_denied>()) {
+  door_.self = facts.self;
+  door_.witness = facts.witness;
+  door_.has_tls = facts.tls != nullptr;
+  if (facts.tls) door_.own_key = facts.tls->key();
+  door_.signs_itself = facts.tls && facts.tls->files().of_cluster;
+  set_exception_handler(must_not_throw("router"));
+  std::random_device dice;
+  key_question_ = last_forward_ = request_id{std::uint64_t{dice()} << 32 | dice()};
+  begin_with_keys();
+  auto& r = *facts.registry;
+  for (unsigned c = 0; c < priority_count; ++c) {
+    const auto& lane = lanes_.counters(static_cast<priority>(c));
+    bindings_.push_back(r.bind<metric::router_queued>(
+        [&lane] { return static_cast<double>(lane.queued_items.get()); }, c));
+    bindings_.push_back(r.bind<metric::router_lane_refused>(
+        [&lane] { return static_cast<double>(lane.dropped.get()); }, c));
+  }
+}
+
+router::behavior_type router::make_behavior() {
+  return {
+      [this](inbound& in) { receive(in); },
+      [this](const to_peers& out) { send_to_peers(out); },
+      [this](const answers& a) {
+        for (const auto& one : a.list) reply(one.to, one.frame);
+      },
+      [this](local_request& request) { start_local(request); },
+      [this](drain_atom) { drain(); },
+      [this](const leader_changed& change) { set_leader(change); },
+      [this](reroute& r) { dispatch_again(r); },
+      [this](const members_changed& change) { set_members(change); },
+      [this](const connection_closed& c) { closed(c); },
+      [this](tick_atom) { tick(); },
+      [this](stop_atom) { stopping_ = true; },
+  };
+}
+
+error router::make_overloaded(std::uint32_t retry_after_ms) {
+  auto e = make_error(errc::overloaded, "the node has more requests than it can queue",
+                      "try again after the delay given in the answer");
+  e.retry_after_ms = retry_after_ms;
+  return e;
+}
+
+error router::no_leader(frame_kind asked) {
+  return make_error(errc::no_leader, "the cluster has no leader at the moment",
+                    std::string{"a majority of its members must be up and connected"} +
+                        (asked == frame_kind::query ? "; --stale shows what this node knows" : ""));
+}
+
+std::uint64_t router::now() const noexcept {
+  return loop_ != nullptr ? loop_->now_ns() : ticks_ * tick_ns;
+}
+
+std::uint64_t router::deadline_of(const frame_header& h) const noexcept {
+  return now() + (h.deadline_ms == 0 ? patience_ns : h.deadline_ms * std::uint64_t{1'000'000});
+}
+
+// ---------------------------------------------------------------- in
+
+void router::receive(inbound& in) {
+  follow_rights();
+  if (in.peer && in.shown && !sift(in)) return;
+  if (in.peer) heard_on_[in.peer] = in.connection;
+  auto* const client = in.peer ? nullptr : &guest_of(in);
+  for (auto& f : in.frames) {
+    const auto deadline = deadline_of(f->header());
+    enter({in.connection, in.peer, std::move(f), {}, deadline}, client);
+  }
+  schedule_drain();
+}
+
+void router::enter(arrival a, guest* client) {
+  const auto& h = a.frame->header();
+  if (client != nullptr && !is_request(h.kind)) {
+    invalid_count_.add();
+    if (io_ != nullptr) io_->close(a.connection);
+    return;
+  }
+  if ((h.flags & net::frame_shed) != 0) {
+    overloaded_count_.add();
+    if (io_ != nullptr)
+      (void)io_->send(a.connection, error_answer(h.request, make_overloaded(100), facts_.self));
+    return;
+  }
+  if (client != nullptr) return enter_from_client(*client, std::move(a));
+  // The class of a request is ours to say: nobody can promote itself.
+  const auto cls = is_request(h.kind) ? priority::normal : h.cls;
+  if (is_from_member(a)) queue(cls, std::move(a));
+}
+
+void router::queue(priority cls, arrival a) {
+  const auto size = a.frame->wire_size();
+  const auto waiting = is_request(a.frame->header().kind) ? origin_of(a) : origin{};
+  const auto pushed = lanes_.push(cls, std::move(a), size);
+  if (pushed.result == routing::push_result::refused && waiting.where != origin::kind::nobody) {
+    overloaded_count_.add();
+    refuse(waiting, make_overloaded(pushed.retry_after_ms));
+  }
+}
+
+bool router::admit(arrival& a, priority cls) {
+  const auto& h = a.frame->header();
+  auto credit = admission_.admit(a.connection, cls, now());
+  if (!credit.admitted && clients_.due(now())) {
+    expire();  // what is late gives its credit back now, not with the next tick
+    credit = admission_.admit(a.connection, cls, now());
+  }
+  const auto bytes = a.frame->wire_size();
+  if (credit.admitted && charge(routing::inbound_use::requests, bytes)) {
+    const bool is_command = h.kind == frame_kind::command || h.kind == frame_kind::planned;
+    a.ticket = clients_.add({a.connection, h.request, bytes, is_command}, a.deadline_ns);
+    a.is_admitted = true;
+    return true;
+  }
+  if (credit.admitted) {
+    admission_.release(a.connection, cls, now());
+    credit.retry_after_ms = 100;
+  }
+  overloaded_count_.add();
+  if (io_ != nullptr)
+    (void)io_->send(a.connection,
+                    error_answer(h.request, make_overloaded(credit.retry_after_ms), facts_.self));
+  return false;
+}
+
+bool router::charge(routing::inbound_use use, std::size_t bytes) noexcept {
+  return budget_ == nullptr || budget_->take(use, bytes);
+}
+
+void router::give_back(routing::inbound_use use, std::size_t bytes) noexcept {
+  if (budget_ != nullptr && bytes > 0) budget_->give_back(use, bytes);
+}
+
+void router::schedule_drain() {
+  if (drain_scheduled_ || lanes_.empty()) return;
+  drain_scheduled_ = true;
+  send(this, drain_atom::value);
+}
+
+void router::drain() {
+  drain_scheduled_ = false;
+  collected out;
+  for (std::size_t n = 0; n < frames_per_drain; ++n) {
+    auto item = lanes_.pop();
+    if (!item) break;
+    dispatch(item->value, out);
+  }
+  hand_on(out);
+  release_held();
+  schedule_drain();
+}
+
+origin router::origin_of(const arrival& a) const {
+  const auto& h = a.frame->header();
+  return {.where = a.peer ? origin::kind::peer : origin::kind::connection,
+          .connection = a.connection,
+          .peer = a.peer,
+          .request = h.request,
+          .deadline_ns = a.deadline_ns,
+          .ticket = a.ticket};
+}
+
+void router::dispatch(arrival& a, collected& out) {
+  const auto add_raft = [&](pooled_vector<raft_frames>& list) {
+    if (list.empty() || list.back().from != a.peer) list.push_back({a.peer, {}});
+    list.back().frames.push_back(std::move(a.frame));
+  };
+  switch (a.frame->header().kind) {
+    case frame_kind::raft:
+      add_raft(a.frame->header().cls == priority::critical ? out.critical : out.raft);
+      break;
+    case frame_kind::answer:
+      deliver_answer(a.peer, a.frame);
+      break;
+    case frame_kind::lease:
+      send(to_.raft, lease_frame{a.peer, std::move(a.frame)});
+      break;
+    case frame_kind::lease_grant:
+      send(to_.vm, lease_granted{a.peer, std::move(a.frame)});
+      break;
+    case frame_kind::command:
+    case frame_kind::planned:
+    case frame_kind::query:
+    case frame_kind::local:
+    case frame_kind::admin: {
+      const auto from = origin_of(a);
+      if (from.is_late(now())) break;  // who asked has been told, or has told its own client
+      dispatch_request(from, std::move(a.frame), out);
+      break;
+    }
+    case frame_kind::removed:
+      send(to_.raft, removed_notice{a.peer});
+      break;
+    case frame_kind::hello:
+      invalid_count_.add();
+      break;
+  }
+}
+
+void router::hand_on(collected& out) {
+  for (auto& m : out.critical) send<caf::message_priority::high>(to_.raft, std::move(m));
+  for (auto& m : out.raft) send(to_.raft, std::move(m));
+  if (!out.commands.list.empty()) send(to_.raft, std::move(out.commands));
+  if (!out.queries.list.empty()) send(to_.raft, std::move(out.queries));
+}
+
+// ---------------------------------------------------------------- requests
+
+void router::dispatch_request(const origin& from, frame_ptr frame, collected& out) {
+  const auto& h = frame->header();
+  if (stopping_) {
+    // A peer that is told so keeps the request until somebody else leads.
+    const bool can_wait = from.where == origin::kind::peer && h.kind != frame_kind::local;
+    refuse(from, make_error(can_wait ? errc::not_leader : errc::unavailable, "the node is stopping",
+                            "ask another node"));
+    return;
+  }
+  if (h.kind != frame_kind::local) {
+    to_leader(from, std::move(frame), out);
+    return;
+  }
+  if (h.target && h.target != facts_.self)
+    forward(from, frame, h.target);
+  else
+    send(to_.state, local_query{from, std::move(frame)});
+}
+
+void router::to_leader(const origin& from, frame_ptr frame, collected& out) {
+  if (!leader_is_reachable() || is_behind(from, *frame)) {
+    hold(from, std::move(frame));
+    return;
+  }
+  release_held();  // what has waited goes first
+  if (leader_ != facts_.self) {
+    // A peer sent it because it took us for the leader: passing it on could go in circles.
+    if (from.where == origin::kind::peer)
+      refuse(from, make_error(errc::not_leader, "node " + to_string(leader_) + " leads", ""));
+    else
+      forward(from, frame, leader_);
+    return;
+  }
+  switch (frame->header().kind) {
+    case frame_kind::command:
+      out.commands.list.push_back({from, std::move(frame)});
+      break;
+    case frame_kind::query:
+      out.queries.list.push_back({from, std::move(frame)});
+      break;
+    case frame_kind::planned:
+      send(to_.cache, plan_command{from, std::move(frame)});
+      break;
+    case frame_kind::admin:
+      send(to_.raft, admin_request{from, std::move(frame)});
+      break;
+    case frame_kind::hello:
+    case frame_kind::raft:
+    case frame_kind::local:
+    case frame_kind::answer:
+    case frame_kind::lease:
+    case frame_kind::lease_grant:
+    case frame_kind::removed:
+      break;
+  }
+}
+
+bool router::leader_is_reachable() const {
+  return leader_ && (leader_ == facts_.self || (io_ != nullptr && io_->connected(leader_)));
+}
+
+/// Whether the request has to wait for an earlier command of its connection (doubt_commands).
+bool router::is_behind(const origin& from, const frame& f) const {
+  return !in_doubt_.empty() && f.header().kind == frame_kind::command &&
+         from.where == origin::kind::connection && in_doubt_.contains(from.connection);
+}
+
+/// Told before the client gives up, it knows that nothing was done.
+std::uint64_t router::held_until(std::uint64_t deadline_ns) const noexcept {
+  const auto t = now();
+  if (deadline_ns <= t) return t + hold_ns;
+  const auto left = deadline_ns - t;
+  return std::min(t + hold_ns, deadline_ns - std::max(left / 8, std::min(left, answer_ns)));
+}
+
+void router::hold(const origin& from, frame_ptr frame, request_id place) {
+  // A client's is charged as long as it is open, which is longer.
+  const auto charged = from.where == origin::kind::peer ? frame->wire_size() : 0;
+  if (held_.size() >= held_max || (charged > 0 && !charge(routing::inbound_use::held, charged))) {
+    overloaded_count_.add();
+    refuse(from, make_overloaded(100));
+    return;
+  }
+  const bool behind = is_behind(from, *frame);
+  frame = with_own_memory(frame);
+  const auto until = held_until(from.deadline_ns);
+  if (!place) place = last_forward_ = last_forward_.next();
+  held_.insert(std::ranges::upper_bound(held_, place, {}, &held::place),
+               {from, std::move(frame), until, charged, place});
+  held_may_go_ = held_may_go_ || !behind;
+}
+
+void router::release_held() {
+  if (!held_may_go_ || !leader_is_reachable()) return;
+  held_may_go_ = false;
+  collected out;
+  for (auto waiting = std::exchange(held_, {}); auto& h : waiting) {
+    if (is_behind(h.from, *h.frame)) {
+      held_.push_back(std::move(h));
+      continue;
+    }
+    give_back(routing::inbound_use::held, h.charged);
+    dispatch_request(h.from, std::move(h.frame), out);
+  }
+  hand_on(out);
+}
+
+void router::forward(const origin& from, const frame_ptr& frame, node_id to) {
+  if (forwarded_.size() >= forwarded_max) {
+    overloaded_count_.add();
+    refuse(from, make_overloaded(100));
+    return;
+  }
+  const auto id = last_forward_ = last_forward_.next();
+  auto header = frame->header();
+  const bool changes = header.kind == frame_kind::command || header.kind == frame_kind::planned ||
+                       header.kind == frame_kind::admin;
+  header.request = id;
+  header.cls = priority::normal;
+  // This node has the state, too: the leader may leave a long answer to it.
+  if (header.kind == frame_kind::query && !header.target && !facts_.witness)
+    header.target = facts_.self;
+  if (io_ == nullptr || !io_->send_to(to, net::channel::main, frame->with_header(header))) {
+    refuse(from,
+           make_error(errc::unavailable, "node " + to_string(to) + " is not connected to this node",
+                      "try again, or ask another node"));
+    return;
+  }
+  forwarded_count_.add();
+  forwarded_.emplace(id, forwarded{from, frame, to, changes});
+}
+
+void router::dispatch_again(reroute& r) {
+  if (!r.target) {
+    collected out;
+    dispatch_request(r.from, std::move(r.frame), out);
+    hand_on(out);
+    return;
+  }
+  auto header = r.frame->header();
+  header.target = r.target;
+  forward(r.from, r.frame->with_header(header), r.target);
+}
+
+void router::start_local(local_request& request) {
+  const auto& h = request.frame->header();
+  if (!request.reply_to && h.request == note_offered) return take_note(*request.frame);
+  if (local_.size() >= local_max) {
+    overloaded_count_.add();
+    tell({std::move(request.reply_to), h.request},
+         error_answer(h.request, make_overloaded(100), facts_.self));
+    return;
+  }
+  const auto deadline = deadline_of(h);
+  const origin from{.where = origin::kind::local,
+                    .request = h.request,
+                    .deadline_ns = deadline,
+                    .ticket = local_.add({std::move(request.reply_to), h.request}, deadline)};
+  collected out;
+  dispatch_request(from, signed_by_this_node(std::move(request.frame)), out);
+  hand_on(out);
+}
+
+// ---------------------------------------------------------------- answers
+
+void router::deliver_answer(node_id from, const frame_ptr& frame) {
+  const auto it = forwarded_.find(frame->header().request);
+  if (it == forwarded_.end()) return;  // expired: its asker was told
+  if (it->second.via != from) return;  // to a former life of this node, by somebody else
+  const bool went_nowhere =
+      says(errc::not_leader, *frame) && it->second.frame->header().kind != frame_kind::local;
+  if (went_nowhere && leader_ == from) {
+    leader_ = node_id{};
+    doubt_commands();
+  }
+  const auto place = it->first;
+  auto f = std::move(it->second);
+  forwarded_.erase(it);
+  // The node that we took for the leader is not: the request may wait here until we know better.
+  if (went_nowhere) {
+    if (f.in_doubt) {
+      hold(f.from, std::move(f.frame), place);
+      settle(f);
+      return;
+    }
+    collected out;
+    dispatch_request(f.from, std::move(f.frame), out);
+    hand_on(out);
+    return;
+  }
+  settle(f);
+  if (f.frame->header().kind == frame_kind::query && frame->header().target == facts_.self) {
+    send(to_.state, ready_reads{index_of(*frame), {{f.from, std::move(f.frame)}}});
+    return;
+  }
+  const bool by_leader = f.frame->header().kind != frame_kind::local;
+  reply(f.from, frame, by_leader ? f.via : node_id{});
+}
+
+void router::reply(const origin& to, const frame_ptr& answer, node_id leader) {
+  if (to.where == origin::kind::nobody) return;
+  if (to.where == origin::kind::local) {
+    if (const auto asker = local_.close(to.ticket)) tell(*asker, answer);
+    return;
+  }
+  // Whose deadline passed has been told so, and has its credit back.
+  if (to.where == origin::kind::connection) {
+    const auto asked = clients_.close(to.ticket);
+    if (!asked) return;
+    give_back(routing::inbound_use::requests, asked->bytes);
+    admission_.release(to.connection, priority::normal, now());
+    if (asked->is_command && says(errc::permission_denied, *answer)) note_refusal(to.connection);
+  }
+  auto frame = answer;
+  if (frame->header().request != to.request || frame->header().cls != priority::normal) {
+    auto header = frame->header();
+    header.request = to.request;
+    header.cls = priority::normal;
+    if (leader) header.target = leader;
+    frame = frame->with_header(header);
+  }
+  if (io_ == nullptr) return;
+  if (to.where == origin::kind::connection)
+    (void)io_->send(to.connection, std::move(frame));
+  else
+    send_to_peer(to.peer, net::channel::main, frame, 0);
+}
+
+void router::tell(const local_asker& asker, const frame_ptr& answer) {
+  if (!asker.who && asker.request == note_proposed) return note_answered(*answer);
+  if (!asker.who) return looked_ahead(*answer);
+  caf::anon_send(caf::actor_cast<caf::actor>(asker.who), local_answer{asker.request, answer});
+}
+
+void router::refuse(const origin& to, const error& why) {
+  if (to.where == origin::kind::nobody) return;
+  reply(to, error_answer(to.request, why, facts_.self));
+}
+
+// ---------------------------------------------------------------- the leader
+
+void router::set_leader(const leader_changed& change) {
+  leader_ = change.leader;
+  doubt_commands();
+  release_held();
+  if (leader_) leave_former_leader();
+}
+
+// A command that was passed on to the former leader may come back undone, and then is sent again.
+// Later commands of its connection wait until that is decided, so that they do not overtake it.
+void router::doubt_commands() {
+  for (auto& [id, f] : forwarded_) {
+    if (f.in_doubt || f.frame->header().kind != frame_kind::command ||
+        f.from.where != origin::kind::connection)
+      continue;
+    f.in_doubt = true;
+    ++in_doubt_[f.from.connection];
+  }
+}
+
+/// The command is decided, or was given up: nothing waits for it any more.
+void router::settle(const forwarded& f) {
+  if (!f.in_doubt) return;
+  const auto it = in_doubt_.find(f.from.connection);
+  if (--it->second > 0) return;
+  in_doubt_.erase(it);
+  held_may_go_ = true;
+}
+
+template <class P>
+std::vector<router::forwarded> router::take_forwarded(P is_meant) {
+  std::vector<forwarded> out;
+  for (auto it = forwarded_.begin(); it != forwarded_.end();) {
+    if (!is_meant(it->second)) {
+      ++it;
+      continue;
+    }
+    settle(it->second);
+    out.push_back(std::move(it->second));
+    it = forwarded_.erase(it);
+  }
+  return out;
+}
+
+// The former leader may hang with its connections open. Queries that it has are passed on to the
+// next one at once. Commands are not: it may have carried them out, and gets a while to say so.
+void router::leave_former_leader() {
+  const auto t = now();
+  auto reads = take_forwarded([&](forwarded& f) {
+    const auto kind = f.frame->header().kind;
+    if (f.via == leader_)
+      f.given_up_ns = 0;
+    else if (f.changes_state && f.given_up_ns == 0)
+      f.given_up_ns = t + (kind == frame_kind::admin ? last_word_of_admin_ns : last_word_ns);
+    return f.via != leader_ && kind == frame_kind::query;
+  });
+  collected out;
+  for (auto& f : reads)
+    if (!f.from.is_late(t)) dispatch_request(f.from, std::move(f.frame), out);
+  hand_on(out);
+}
+
+void router::give_up_former_leader() {
+  const auto t = now();
+  for (const auto& f : take_forwarded(
+           [t](const forwarded& each) { return each.given_up_ns != 0 && each.given_up_ns <= t; }))
+    refuse(f.from,
+           make_error(errc::leadership_lost,
+                      "node " + to_string(f.via) +
+                          " is no longer the leader and did not report the result of the command",
+                      "it may or may not have been applied"));
+}
+
+void router::closed(const connection_closed& c) {
+  if (!c.peer) {
+    if (admission_.outstanding(c.connection) > 0)
+      clients_.drop_if([&](const client_request& r) {
+        if (r.connection != c.connection) return false;
+        give_back(routing::inbound_use::requests, r.bytes);
+        return true;
+      });
+    admission_.drop(c.connection, now());
+    guests_.erase(c.connection);
+    return;
+  }
+  publish_links();  // whether a member is there is not asked of a view that is a tick old
+  if (const auto it = heard_on_.find(c.peer); it != heard_on_.end() && it->second == c.connection)
+    heard_on_.erase(it);
+  // What was forwarded over it may or may not have happened.
+  for (auto& f : take_forwarded([&](const forwarded& each) { return each.via == c.peer; })) {
+    if (f.frame->header().kind == frame_kind::query) {
+      hold(f.from, std::move(f.frame));  // asking again changes nothing
+      continue;
+    }
+    const auto lost = "the connection to node " + to_string(f.via) + " was lost before it answered";
+    refuse(f.from, f.changes_state ? make_error(errc::connection_lost, lost,
+                                                "the command may or may not have been applied")
+                                   : make_error(errc::unavailable, lost, "ask again"));
+  }
+}
+
+// Requests whose asker has waited as long as it wanted. They may still be carried out.
+void router::expire() {
+  const auto t = now();
+  const auto late = make_error(errc::timeout, "no answer before the request's deadline",
+                               "a command may or may not have been applied");
+  clients_.expire(t, [&](const client_request& r) {
+    give_back(routing::inbound_use::requests, r.bytes);
+    admission_.release(r.connection, priority::normal, t);
+    if (io_ != nullptr) (void)io_->send(r.connection, error_answer(r.request, late, facts_.self));
+  });
+  local_.expire(t, [&](const local_asker& asker) {
+    tell(asker, error_answer(asker.request, late, facts_.self));
+  });
+  (void)take_forwarded([t](const forwarded& f) { return f.from.deadline_ns <= t; });
+  give_up_former_leader();
+}
+
+void router::tick() {
+  ++ticks_;
+  const auto t = now();
+  std::erase_if(held_, [&](const held& h) {
+    if (h.until_ns > t) return false;
+    give_back(routing::inbound_use::held, h.charged);
+    refuse(h.from, no_leader(h.frame->header().kind));
+    return true;
+  });
+  // An answer that came late may have said that a node does not lead which leads again by now.
+  if (!leader_) leader_ = facts_.flags->leader();
+  expire();
+  release_held();  // a leader that was known but not connected may be by now
+  watch_door();
+  watch_keys();
+  propose_note();
+  publish_links();
+}
+
+}  // namespace blixard::actors

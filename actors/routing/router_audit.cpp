@@ -1,0 +1,60 @@
+// The router's part of the audit: who has asked for a change of members, and notes (audit.hpp).
+#include <spdlog/spdlog.h>
+
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "actors/routing/router.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+
+namespace blixard::actors {
+
+/// Whatever the client has said of `who` and of the time goes.
+frame_ptr router::signed_admin(const pb::Who* who, frame_ptr f) {
+  pb::AdminRequest request;
+  if (!parse(request, f->body())) return f;  // the leader says so
+  request.clear_who();
+  if (who != nullptr) *request.mutable_who() = *who;
+  request.set_time_ms(unix_time_ms());
+  if (request.has_transfer()) leave_note(note_of(request, request.who()));  // no entry tells of it
+  return frame::make(f->header(), to_slice(request));
+}
+
+void router::note_denial(const visitor& v, const frame& f, state::subject about) {
+  pb::AdminRequest request;
+  const bool is_admin = f.header().kind == frame_kind::admin && parse(request, f.body());
+  if (!is_admin && about != state::subject::key_read && about != state::subject::key_write) return;
+  auto note = is_admin ? note_of(request, v.who) : note_of_keys(v.who);
+  note.set_error(static_cast<std::uint32_t>(errc::permission_denied));
+  leave_note(note);
+}
+
+void router::leave_note(const pb::Event& note) {
+  if (facts_.witness || facts_.level.load(std::memory_order_relaxed) < state::events_level) return;
+  const bool had_room = std::exchange(notes_have_room_, notes_.offer(note, now(), unix_time_ms()));
+  if (had_room && !notes_have_room_)
+    spdlog::warn("{} notes for the audit wait for the cluster: further ones are lost",
+                 audit_notes::waiting_max);
+}
+
+void router::take_note(const frame& offered) {
+  if (pb::Event note; parse(note, offered.body())) leave_note(note);
+}
+
+void router::propose_note() {
+  auto command = notes_.next(now());
+  if (!command) return;
+  const frame_header header{
+      .kind = frame_kind::command, .deadline_ms = 5000, .request = note_proposed};
+  send(this, local_request{frame::make(header, std::move(*command)), nullptr});
+}
+
+void router::note_answered(const frame& answer) {
+  pb::Answer a;
+  notes_.answered(parse(a, answer.body()) && a.index() != 0, now());
+  propose_note();
+}
+
+}  // namespace blixard::actors

@@ -1,0 +1,63 @@
+// The router's peers: who they are, what is sent to them, and what the node sees of them.
+#include <utility>
+
+#include "actors/routing/router.hpp"
+#include "runtime/net/io/address.hpp"
+
+namespace blixard::actors {
+namespace {
+
+// A newer heartbeat (or answer to one) of the same node replaces the waiting one.
+std::uint64_t supersede_key(const peer_frame& f) noexcept {
+  return f.frame->header().request.value();
+}
+
+}  // namespace
+
+void router::send_to_peers(const to_peers& out) {
+  if (io_ == nullptr) return;
+  for (const auto& f : out.frames)
+    send_to_peer(f.to, f.bulk ? net::channel::bulk : net::channel::main, f.frame, supersede_key(f));
+}
+
+// Whom this node cannot dial it answers on the connection that the other one made: a leader that
+// joined, or moved, while this node was away, and whoever has left and is to be told.
+void router::send_to_peer(node_id to, net::channel c, const frame_ptr& f, std::uint64_t key) {
+  if (io_->send_to(to, c, f, key) || io_->connected(to)) return;
+  if (const auto it = heard_on_.find(to); it != heard_on_.end())
+    (void)io_->send(it->second, f, key);
+}
+
+void router::set_members(const members_changed& change) {
+  if (io_ != nullptr) io_->set_level(change.level);
+  std::unordered_map<node_id, std::string> next;
+  if (change.all) removed_.clear();
+  for (const auto& m : change.members) {
+    if (m.id == facts_.self) continue;
+    if (m.removed)
+      removed_.insert(m.id);
+    else
+      removed_.erase(m.id);
+    next.emplace(m.id, m.address);
+    if (io_ == nullptr) continue;
+    if (const auto where = net::address::parse(m.address)) io_->set_peer(m.id, *where);
+  }
+  if (!change.all) next.insert(members_.begin(), members_.end());
+  for (const auto& [id, address] : members_)
+    if (!next.contains(id) && io_ != nullptr) io_->remove_peer(id);
+  if (next == members_) return;
+  members_ = std::move(next);
+  if (remember_) remember_(change.members);
+}
+
+void router::publish_links() {
+  if (io_ == nullptr) return;
+  auto view = std::make_shared<link_view>();
+  for (const auto& p : io_->peers())
+    view->links.push_back(
+        {p.node, p.connected, p.silent, p.rtt_us, p.where, p.level, p.certificate_ends});
+  view->missed_by = io_->missed_by();
+  facts_.links.store(std::move(view));
+}
+
+}  // namespace blixard::actors

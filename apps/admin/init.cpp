@@ -1,0 +1,165 @@
+// `blixard init`: makes this host the first node of a cluster that signs its own certificates.
+//
+//   key, authority, secret of the first word ─► DIR/tls     settings ─► node.toml     start
+//
+// The node puts the authority and the invitation into its log (actors/host/enrollment.hpp). So the
+// word can be printed before the node has ever run, and a node that was alone without TLS keeps all
+// it has.
+#include <algorithm>
+#include <cstdio>
+#include <utility>
+
+#include "apps/admin/setup.hpp"
+#include "apps/commands.hpp"
+#include "apps/node/node_disk.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_directory.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* init_usage =
+    "usage: blixard init [--address HOST[:PORT]] [FLAG...]\n"
+    "\n"
+    "Makes this host the first node of a cluster, with TLS, on the address of its default route.\n"
+    "Starts the service, and prints the command that adds another host. A node that was alone\n"
+    "keeps its data and its VMs.\n"
+    "\n";
+
+class first_host {
+ public:
+  first_host(host_setup host, std::optional<storage::identity> data)
+      : host_(std::move(host)),
+        folder_(host_.data_dir),
+        data_(data),
+        has_cluster_(data && data->cluster) {}
+
+  or_error<void> run();
+
+ private:
+  [[nodiscard]] or_error<void> settle();
+  [[nodiscard]] or_error<void> why_not() const;
+  [[nodiscard]] bool is_alone() const;
+  [[nodiscard]] or_error<void> make_files();
+  [[nodiscard]] or_error<void> start(bool has_changed);
+
+  host_setup host_;
+  const net::tls_folder folder_;
+  const std::optional<storage::identity> data_;
+  const bool has_cluster_;
+  node_config config_;
+  std::string word_;  // empty: this run has none
+};
+
+or_error<void> first_host::settle() {
+  if (!host_.settings.get("id")) host_.settings.set("id", {data_ ? to_string(data_->node) : "1"});
+  if (!has_cluster_) {
+    host_.settings.erase("join");
+    host_.settings.set("bootstrap", {"true"});
+  }
+  return host_.choose_address(std::nullopt)
+      .and_then([&] { return host_.config(); })
+      .map([&](node_config config) { config_ = std::move(config); });
+}
+
+bool first_host::is_alone() const {
+  return std::ranges::all_of(load_peers(host_.data_dir),
+                             [&](const auto& member) { return member.id == config_.id; });
+}
+
+or_error<void> first_host::why_not() const {
+  const auto no = [](std::string why, std::string hint) {
+    return tl::unexpected(make_error(errc::invalid_state, std::move(why), std::move(hint)));
+  };
+  const auto id = to_string(config_.id);
+  if (data_ && data_->node != config_.id)
+    return no(host_.data_dir + " holds the data of node " + to_string(data_->node) +
+                  ", not of node " + id,
+              "run it with --id " + to_string(data_->node));
+  if (!is_alone() && (!host_.has_tls() || !folder_.public_key()))
+    return no("this host is node " + id + " of a cluster with other members, and has no key of it",
+              "if it has lost its key, run `blixard node invite --id " + id +
+                  "` on a member and `blixard join WORD` here. Else remove the others first");
+  if (!has_cluster_ && host_.has_tls() && !folder_.signer())
+    return no("this host has joined a cluster, and its node has not run yet",
+              "start the node; or delete " + folder_.path() + " to make a new cluster here");
+  const auto bind = net::address::parse(to_string(config_.bind));
+  if (!bind) return tl::unexpected(bind.error());
+  if (host_.running() != 0) return {};
+  if (const auto port = net::listen_on(*bind); !port)
+    return no(port.error().message, "name an address of this host and a free port with --address");
+  return {};
+}
+
+or_error<void> first_host::make_files() {
+  if (!is_alone()) return {};
+  // Once the cluster has its authority and the first word, `node invite` makes words.
+  const bool is_new = !has_cluster_ || !folder_.signer();
+  auto secret = folder_.invitation();
+  if (secret.empty() && is_new) secret = net::draw_secret();
+  if (auto made = folder_.found(config_.id); !made || secret.empty()) return made;
+  word_ = net::word{.is = net::word::kind::invitation,
+                    .authority = net::authorities_in(folder_.trusted()).front(),
+                    .secret = secret,
+                    .addresses = {address_of(config_)}}
+              .text();
+  return folder_.keep_invitation(secret);
+}
+
+or_error<void> first_host::start(bool has_changed) {
+  const auto id = to_string(config_.id);
+  const auto where = to_string(address_of(config_));
+  const bool runs_as_it_should = !has_changed && host_.running() != 0;
+  if (!runs_as_it_should && !host_.has_service()) {
+    std::printf("node %s is set up on %s; %s", id.c_str(), where.c_str(),
+                host_.how_to_start().c_str());
+    return {};
+  }
+  if (!runs_as_it_should) {
+    if (auto started = host_setup::start_service(); !started) return started;
+    host_.settings.erase("bootstrap");  // with a disk that is not mounted it would make another one
+    if (auto saved = host_.save(); !saved) return saved;
+  }
+  return host_.data_owner().map([&](const auto& now) {
+    std::printf("node %s of cluster %s runs on %s\n", id.c_str(),
+                hex_digits(now ? now->cluster.value() : 0).c_str(), where.c_str());
+  });
+}
+
+or_error<void> first_host::run() {
+  auto done =
+      settle().and_then([&] { return why_not(); }).and_then([&] { return host_.prepare(); });
+  if (!done) return done;
+  const bool had_key = folder_.public_key().has_value();
+  done = host_.as_owner([&] { return make_files(); })
+             .and_then([&] { return host_.save(); })
+             .and_then([&] { return start(!word_.empty() || !had_key || !host_.was_saved()); });
+  if (!done) return done;
+  if (word_.empty())
+    std::puts("one more host:  `sudo blixard node invite` prints its command");
+  else
+    std::printf(
+        "one more host, within an hour:  sudo blixard join %s\n"
+        "more hosts:  `sudo blixard node invite --count 5` prints their commands\n",
+        word_.c_str());
+  return {};
+}
+
+}  // namespace
+
+int run_init(const strings& args) {
+  if (shows_help(args, init_usage)) return 0;
+  auto host = host_setup::of("init", args, {"bind", "bootstrap", "join", "witness", "repl"});
+  if (!host) return complain(host.error());
+  if (!host->words.empty())
+    return complain(ctl_exit::usage, "blixard init takes only flags",
+                    "`blixard join WORD` uses an invitation; see blixard init --help");
+  const auto done = host->data_owner().and_then([&](const auto& data) {
+    return first_host{std::move(*host), data}.run();
+  });
+  return done ? 0 : complain(done.error());
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,338 @@
+// `blixard join WORD`: makes this host a node of the cluster whose invitation that is.
+//
+//   ask: is the word good, and which cluster is it of?           nothing has changed yet
+//   keep a new key in DIR/join.key, listen, ask for a certificate     the word is used
+//   DIR/tls, node.toml, and join.key goes; the node starts, and joins as any other
+//
+// The same word with the same key gives the same id again, so this can die anywhere and be run
+// again. Nothing is deleted: a log that the new node cannot use is moved to DIR/former-N.
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <filesystem>
+#include <thread>
+#include <utility>
+
+#include "apps/admin/setup.hpp"
+#include "apps/commands.hpp"
+#include "apps/node/node_disk.hpp"
+#include "messages/generation.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/consensus/member/surviving_state.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_directory.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr const char* join_usage =
+    "usage: blixard join WORD [--witness] [--address HOST[:PORT]] [FLAG...]\n"
+    "\n"
+    "Makes this host a node of a cluster, and starts the service. `blixard init` and `blixard "
+    "node\n"
+    "invite` print such words. Without WORD, or with -, it is read from standard input.\n"
+    "\n"
+    "  --witness                  join as a voter that has no data and runs no VMs\n";
+
+constexpr auto answer_max = 15s;  // the cluster may be electing a leader
+constexpr auto ready_max = 60s;
+constexpr std::size_t word_max_bytes = 4096;
+
+tl::unexpected<error> not_so(std::string why, std::string hint) {
+  return tl::unexpected(make_error(errc::invalid_state, std::move(why), std::move(hint)));
+}
+
+or_error<net::word> invitation_in(const strings& words) {
+  std::string text;
+  for (const auto& part : words) text += part;  // a terminal may have broken the line
+  if (text.empty() || text == "-") {
+    const bool is_typed = ::isatty(STDIN_FILENO) == 1;
+    if (is_typed) std::fputs("the invitation: ", stderr);
+    text.clear();
+    for (int c = 0; text.size() < word_max_bytes && (c = std::getchar()) != EOF;) {
+      if (is_typed && c == '\n') break;
+      text += static_cast<char>(c);
+    }
+  }
+  // `node invite` prints the whole command.
+  if (const auto at = text.find("blx1"); at != std::string::npos) text.erase(0, at);
+  auto word = net::word::parse(text);
+  if (!word || (word->is == net::word::kind::invitation && !word->addresses.empty())) return word;
+  return tl::unexpected(make_error(errc::invalid_argument,
+                                   "this word is a person's token, not an invitation for a host",
+                                   "`blixard login` takes it; an admin can: node invite"));
+}
+
+bool may_pass(errc code) {
+  constexpr std::array passing{errc::unavailable, errc::no_leader,       errc::not_leader,
+                               errc::overloaded,  errc::leadership_lost, errc::connection_lost,
+                               errc::timeout};
+  return std::ranges::find(passing, code) != passing.end();
+}
+
+/// Asks one member after the other, until one gives an answer that will stay.
+or_error<pb::Answer> ask_members(client::options whom, frame_kind kind, pb::Query q) {
+  const auto until = steady::now() + answer_max;
+  for (;;) {
+    if (q.has_host_certificate()) q.mutable_host_certificate()->set_now_ms(unix_time_ms());
+    auto got = ask_once(whom, kind, q);
+    if (got || !may_pass(got.error().code) || steady::now() > until) return got;
+    std::rotate(whom.addresses.begin(), whom.addresses.begin() + 1, whom.addresses.end());
+    std::this_thread::sleep_for(200ms);
+  }
+}
+
+/// Whether a node that is alone has nothing that anybody would miss.
+bool is_empty_cluster(const std::string& dir, node_id self) {
+  if (std::ranges::any_of(load_peers(dir), [&](const auto& member) { return member.id != self; }))
+    return false;
+  storage::posix_file_system files;
+  auto found = storage::store::examine(files, dir);
+  if (!found || found->corrupt) return false;
+  const auto left = consensus::replay(std::move(*found));
+  if (!left) return false;
+  pb::Query images;
+  images.mutable_who()->set_node(self.value());
+  images.mutable_image_list();
+  const auto& state = left->machine;
+  return state.size().keys + state.size().vms == 0 && state.disks_after({}, 1).empty() &&
+         state.answer(images).images().items().empty();
+}
+
+/// Moves the log to a new folder former-N. The disks of VMs stay: their node finds them again.
+/// Where this has died half way, former.tmp says so.
+or_error<void> set_log_aside(const std::string& dir) {
+  const auto half = dir + "/former.tmp";
+  if (auto made = make_folder(half); !made) return made;
+  for (const std::string name :
+       {"node.json", "meta", "wal", "snap", "peers.json", "peer-keys", "lease", "status", "tls"})
+    if (::rename((dir + "/" + name).c_str(), (half + "/" + name).c_str()) != 0 && errno != ENOENT)
+      return tl::unexpected(system_error("cannot move " + name + " to " + half));
+  int number = 1;
+  const auto whole = [&] { return dir + "/former-" + std::to_string(number); };
+  while (::access(whole().c_str(), F_OK) == 0) ++number;
+  const auto to = whole();
+  if (::rename(half.c_str(), to.c_str()) != 0)
+    return tl::unexpected(system_error("cannot rename to " + to));
+  std::printf("the log of this host's former node is now in %s\n", to.c_str());
+  return sync_path(dir);
+}
+
+class new_host {
+ public:
+  new_host(host_setup host, net::word word, std::optional<storage::identity> data)
+      : host_(std::move(host)), word_(std::move(word)), folder_(host_.data_dir), data_(data) {}
+
+  or_error<void> run();
+
+ private:
+  [[nodiscard]] or_error<pb::HostAdmission> ask(bool only_checks) const;
+  [[nodiscard]] or_error<void> settle();
+  [[nodiscard]] bool has_joined() const;
+  [[nodiscard]] or_error<void> check_word();
+  [[nodiscard]] or_error<void> check_data(cluster_id theirs);
+  [[nodiscard]] or_error<void> claim();
+  [[nodiscard]] or_error<void> check_is_member();
+  [[nodiscard]] or_error<void> install();
+  [[nodiscard]] or_error<void> start();
+  [[nodiscard]] or_error<void> tell_when_ready() const;
+
+  host_setup host_;
+  const net::word word_;
+  const net::tls_folder folder_;
+  const std::optional<storage::identity> data_;
+  const std::string key_path_ = host_.data_dir + "/join.key";
+  node_config config_;
+  std::string key_;
+  bool keeps_log_ = false;  // it is of that cluster
+  pb::HostAdmission admission_;
+};
+
+or_error<pb::HostAdmission> new_host::ask(bool only_checks) const {
+  pb::Query q;
+  auto& wanted = *q.mutable_host_certificate();
+  wanted.set_public_key(net::public_half(key_).value_or(""));
+  wanted.set_only_checks(only_checks);
+  if (!only_checks) wanted.set_address(to_string(address_of(config_)));
+  if (keeps_log_) wanted.set_data_of(data_->node.value());
+  return ask_members({.addresses = word_.addresses,
+                      .tls = net::tls_credentials::trusting(word_.authority),
+                      .token = word_.secret},
+                     frame_kind::local, std::move(q))
+      .map([](const pb::Answer& a) { return a.admission(); });
+}
+
+/// What is wrong with the settings is said before the word is used.
+or_error<void> new_host::settle() {
+  host_.settings.erase("bootstrap");
+  if (!host_.settings.get("id")) host_.settings.set("id", {"1"});  // until the cluster says which
+  return host_.choose_address(word_.addresses.front())
+      .and_then([&] { return host_.config(); })
+      .map([&](node_config config) { config_ = std::move(config); });
+}
+
+bool new_host::has_joined() const {
+  const auto trusted = net::authorities_in(folder_.trusted());
+  return std::ranges::find(trusted, word_.authority) != trusted.end() && host_.running() != 0 &&
+         ::access(key_path_.c_str(), F_OK) != 0 &&
+         net::tls_credentials::load(folder_.files(), config_.id);
+}
+
+/// Finds the key, too: that of an earlier run with this word, else a new one.
+or_error<void> new_host::check_word() {
+  or_error<pb::HostAdmission> got;
+  for (const auto& path : {key_path_, folder_.files().key}) {
+    key_ = read_file(path).value_or("");
+    if (!net::public_half(key_)) continue;
+    got = ask(true);
+    if (got ? got->node() != 0 : got.error().code != errc::conflict) break;
+  }
+  if (got && got->node() == 0) {
+    key_ = net::new_key();
+    got = ask(true);
+  }
+  if (!got) return tl::unexpected(got.error());
+  return check_data(cluster_id{got->cluster_id()});
+}
+
+or_error<void> new_host::check_data(cluster_id theirs) {
+  if (!data_ || !data_->cluster) return {};
+  keeps_log_ = data_->cluster == theirs;
+  if (keeps_log_) return ask(true).map([](const auto&) {});
+  const bool is_half_moved = ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
+  if (is_half_moved || is_empty_cluster(host_.data_dir, data_->node)) return {};
+  return not_so(host_.data_dir + " holds the data of node " + to_string(data_->node) +
+                    " of cluster " + hex_digits(data_->cluster.value()) +
+                    ", and the invitation is of cluster " + hex_digits(theirs.value()),
+                are_generations(data_->cluster, theirs)
+                    ? "one was recovered or restored from the other. Stop this node, delete all "
+                      "but disks and vms from its data directory, and run this command again"
+                    : "stop that node and move its data away, or name another folder with "
+                      "--data-dir. The invitation was not used");
+}
+
+or_error<void> new_host::claim() {
+  const auto bind = net::address::parse(to_string(config_.bind));
+  if (!bind) return tl::unexpected(bind.error());
+  const auto port = net::listen_on(*bind);  // for the member that dials back
+  if (!port)
+    return not_so(port.error().message,
+                  "name an address of this host and a free port with --address. The invitation "
+                  "was not used");
+  return host_.as_owner([&] { return write_file(key_path_, key_, true); })
+      .and_then([&] { return ask(false); })
+      .map([&](pb::HostAdmission got) { admission_ = std::move(got); });
+}
+
+/// With its log, a node that was removed would only hear that again.
+or_error<void> new_host::check_is_member() {
+  if (!keeps_log_) return {};
+  auto done = host_.as_owner([&] { return folder_.enter(key_, admission_.certificate()); });
+  if (!done) return done;
+  const auto tls = net::tls_credentials::load(folder_.files(), std::nullopt);
+  if (!tls) return tl::unexpected(tls.error());
+  pb::Query q;
+  q.mutable_node_show()->set_id(admission_.node());
+  const auto got = ask_members({.addresses = word_.addresses, .tls = *tls}, frame_kind::query, q);
+  if (!got) return tl::unexpected(got.error());
+  keeps_log_ = std::ranges::any_of(got->nodes().nodes(), [](const pb::Node& n) {
+    return !n.removed() && n.state() != pb::NODE_LEFT;
+  });
+  return {};
+}
+
+or_error<void> new_host::install() {
+  config_.id = node_id{admission_.node()};
+  host_.settings.set("id", {to_string(config_.id)});
+  host_.settings.set("join", {admission_.members().begin(), admission_.members().end()});
+  const bool is_its_own = data_ && !data_->cluster && data_->node == config_.id;
+  const bool is_in_the_way = (data_ && !keeps_log_ && !is_its_own) ||
+                             ::access((host_.data_dir + "/former.tmp").c_str(), F_OK) == 0;
+  return host_
+      .as_owner([&] {
+        return (is_in_the_way ? set_log_aside(host_.data_dir) : or_error<void>{}).and_then([&] {
+          return folder_.enter(key_, admission_.certificate());
+        });
+      })
+      .and_then([&] { return host_.save(); })
+      .map([&] { ::unlink(key_path_.c_str()); });
+}
+
+or_error<void> new_host::start() {
+  if (host_.has_service())
+    return host_setup::start_service().and_then([&] { return tell_when_ready(); });
+  std::printf("node %s of cluster %s is set up on %s; %s", to_string(config_.id).c_str(),
+              hex_digits(admission_.cluster_id()).c_str(), to_string(address_of(config_)).c_str(),
+              host_.how_to_start().c_str());
+  return {};
+}
+
+or_error<void> new_host::tell_when_ready() const {
+  const auto tls = net::tls_credentials::load(folder_.files(), std::nullopt);
+  if (!tls) return tl::unexpected(tls.error());
+  pb::Query q;
+  q.mutable_cluster_status();
+  const auto is_member = [](const pb::MemberStatus& m) { return m.role() != "none"; };
+  const auto is_ready = [&](const auto& m) { return is_member(m) && m.state() == "ready"; };
+  const auto is_there = [&](const pb::MemberStatus& m) {
+    return m.id() == config_.id.value() &&
+           (is_ready(m) || m.state() == "cordoned" || m.state() == "draining");
+  };
+  const auto id = to_string(config_.id);
+  for (const auto until = steady::now() + ready_max; steady::now() < until;
+       std::this_thread::sleep_for(200ms)) {
+    const auto got = ask_once({.addresses = word_.addresses, .tls = *tls}, frame_kind::query, q);
+    if (!got || std::ranges::none_of(got->status().members(), is_there)) continue;
+    std::printf("node %s has joined: %td of %td nodes are ready\n", id.c_str(),
+                std::ranges::count_if(got->status().members(), is_ready),
+                std::ranges::count_if(got->status().members(), is_member));
+    return {};
+  }
+  return not_so("node " + id + " runs, but is not ready after a minute; it keeps trying",
+                "`journalctl -u blixard` says what it waits for");
+}
+
+or_error<void> new_host::run() {
+  if (auto done = settle(); !done) return done;
+  if (has_joined()) {
+    std::printf("this host is node %s of that cluster already\n", to_string(config_.id).c_str());
+    return {};
+  }
+  if (auto done = check_word().and_then([&] { return host_.prepare(); }); !done) return done;
+  const bool was_running = host_.running() != 0;
+  if (host_.has_service())  // also one that is about to be started again
+    if (auto done = host_setup::service("stop"); !done) return done;
+  if (const auto pid = host_.running(); pid != 0)
+    return not_so("a node runs on " + host_.data_dir + ", as process " + std::to_string(pid),
+                  "stop it, and run this command again. The invitation was not used");
+  if (auto done = claim(); !done) {
+    if (was_running && host_.has_service()) (void)host_setup::service("start");
+    return done;
+  }
+  return check_is_member().and_then([&] { return install(); }).and_then([&] { return start(); });
+}
+
+}  // namespace
+
+int run_join(const strings& args) {
+  if (shows_help(args, join_usage)) return 0;
+  auto host = host_setup::of("join", args, {"id", "bind", "bootstrap", "join", "repl"});
+  if (!host) return complain(host.error());
+  auto word = invitation_in(host->words);
+  if (!word) return complain(word.error());
+  const auto done = host->data_owner().and_then([&](const auto& data) {
+    return new_host{std::move(*host), std::move(*word), data}.run();
+  });
+  return done ? 0 : complain(done.error());
+}
+
+}  // namespace blixard::apps

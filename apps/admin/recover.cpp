@@ -1,0 +1,341 @@
+// `blixard recover`: a majority is gone for good, and what one survivor has becomes a cluster of
+// its own.
+//
+// The whole log is kept, also what may never have been committed: somebody may have been told that
+// it was, and nobody can tell any more. What the others acknowledged and this node never got is
+// lost. Where several hosts survive, the one with the newest entry (by term, then by index) goes
+// on, and the others join it.
+//
+//   remains ─► do old members answer? ─► the cluster's id, typed ─► consensus::recover
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <future>
+
+#include "apps/commands.hpp"
+#include "messages/generation.hpp"
+#include "messages/proto.hpp"
+#include "runtime/base/config/flags.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/client/client.hpp"
+#include "runtime/consensus/member/recovery.hpp"
+#include "runtime/guard/shared/lease.hpp"
+#include "runtime/net/tls/tls_directory.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using consensus::remains;
+
+constexpr const char* recover_usage =
+    "usage: blixard recover --data-dir D [--dry-run] [--cluster-id ID] [--others-are-off]\n"
+    "\n"
+    "When a majority of the members is lost for good: makes a new cluster from one host that is\n"
+    "left, with its node as the only member. Stop that node first.\n"
+    "\n"
+    "  --data-dir D               its data; if several hosts are left, take the newest entry\n"
+    "  --dry-run                  show what it knows, what may be lost, which VMs it could run\n"
+    "  --cluster-id ID            id of the lost cluster, instead of typing it when asked\n"
+    "  --others-are-off           all other hosts are switched off: VMs start at once\n";
+
+constexpr std::size_t shown_max = 50;              // VMs that wait, and members
+constexpr std::size_t asked_at_once = 32;          // members
+constexpr std::uint32_t probe_timeout_ms = 1'500;  // with each
+
+struct recover_flags {
+  std::string data_dir;
+  std::string cluster;
+  tls_flags tls;
+  bool dry_run = false;
+  bool others_are_off = false;
+  bool help = false;
+};
+
+int parse_recover_flags(const strings& args, recover_flags& flags) {
+  flag_parser parser;
+  parser.option("--data-dir", flags.data_dir);
+  parser.option("--cluster-id", flags.cluster);
+  add_tls_flags(parser, flags.tls);
+  parser.toggle("--dry-run", flags.dry_run);
+  parser.toggle("--others-are-off", flags.others_are_off);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard recover --help");
+  if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard recover --help");
+  if (!flags.help && flags.data_dir.empty())
+    return complain(ctl_exit::usage, "--data-dir is missing", "see blixard recover --help");
+  flags.data_dir = expand_home(flags.data_dir, home_directory());
+  return 0;
+}
+
+// ---------------------------------------------------------------- the others
+
+struct member_word {
+  pb::Node node;
+  bool answers = false;  // as a member of the lost cluster, as far as can be told
+  std::string says;
+};
+
+/// The client says it of all the addresses that it was given: "... (ADDRESS: why)".
+std::string why_silent(const std::string& said, const std::string& address) {
+  const auto at = said.find(address + ": ");
+  if (at == std::string::npos || !said.ends_with(')')) return said;
+  const auto begin = at + address.size() + 2;
+  return said.substr(begin, said.size() - 1 - begin);
+}
+
+/// Who says hello is there, whatever it answers then: it may have too many clients.
+void take_word(const repl::reply& reply, const client::greeting& from, cluster_id ours,
+               member_word& out) {
+  const auto why = reply ? std::string{} : why_silent(reply.error().message, out.node.address());
+  if (from.cluster && from.cluster != ours) {
+    out.says = "no: that address belongs to cluster " + hex_digits(from.cluster.value());
+    return;
+  }
+  out.answers = reply || from.node || reply.error().code == errc::unauthenticated;
+  if (out.answers)
+    out.says = reply ? "yes" : "yes: " + why;
+  else if (why == client::no_answer)
+    out.says = "in doubt: " + why + "; it may be hung or cut off";
+  else
+    out.says = "no: " + why;
+}
+
+member_word probe_member(pb::Node node, cluster_id ours,
+                         const std::shared_ptr<net::tls_credentials>& tls) {
+  member_word out{std::move(node), false, "no: its address is not known"};
+  const auto where = parse_endpoint(out.node.address());
+  if (!where) return out;
+  client::client client{
+      {.addresses = {*where}, .connect_timeout_ms = probe_timeout_ms, .tls = tls}};
+  pb::Query who;
+  who.set_stale(true);
+  who.mutable_cluster_status();
+  client.submit(
+      {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
+      [&](const repl::reply& reply) { take_word(reply, client.last_greeting(), ours, out); });
+  while (client.outstanding() > 0) client.poll(static_cast<int>(probe_timeout_ms));
+  return out;
+}
+
+std::vector<member_word> ask_others(const remains& r,
+                                    const std::shared_ptr<net::tls_credentials>& tls) {
+  const auto others = consensus::others_in(r);
+  std::vector<member_word> out;
+  for (std::size_t first = 0; first < others.size(); first += asked_at_once) {
+    std::vector<std::future<member_word>> some;
+    for (std::size_t i = first; i < std::min(first + asked_at_once, others.size()); ++i)
+      some.push_back(std::async(std::launch::async, probe_member, others[i], r.owner.cluster, tls));
+    for (auto& one : some) out.push_back(one.get());
+  }
+  return out;
+}
+
+// ---------------------------------------------------------------- what is told
+
+std::string age_text(std::int64_t then_ms) {
+  if (then_ms == 0) return "time unknown";
+  const auto age = std::max<std::int64_t>(0, unix_time_ms() - then_ms);
+  return format_utc(then_ms) + ", " +
+         format_duration_ns(static_cast<std::uint64_t>(age) * 1'000'000) + " ago";
+}
+
+std::string doubt_text(const remains& r) {
+  if (r.last <= r.commit) return {};
+  const auto count = r.last.value() - r.commit.value();
+  return std::to_string(count) + (count == 1 ? " entry" : " entries") + " after " +
+         to_string(r.commit) +
+         ": possibly never committed, but kept, because a client may have been told that the write "
+         "succeeded";
+}
+
+void tell(const remains& r, const std::vector<member_word>& others) {
+  repl::text_fields head;
+  head.add("cluster", hex_digits(r.owner.cluster.value()));
+  head.add("node", to_string(r.owner.node));
+  head.add("newest entry",
+           to_string(r.last) + " of term " + to_string(r.last_term) + ", " + age_text(r.last_ms));
+  head.add("in doubt", doubt_text(r));
+  head.add("damage", r.damage);
+  head.add("lost",
+           "any writes that the other members acknowledged and this node never received; this node "
+           "cannot tell whether there are any");
+  head.add("keys", std::to_string(r.machine.size().keys));
+  std::fputs(head.str().c_str(), stdout);
+  repl::text_table table({">ID", "ADDRESS", "ANSWERS"});
+  std::size_t silent = 0;
+  for (const auto& o : others)
+    if (o.answers || ++silent <= shown_max)
+      table.add({std::to_string(o.node.id()), o.node.address(), repl::printable(o.says)});
+  if (!table.empty()) std::printf("\n%s", table.str().c_str());
+}
+
+void tell(const std::vector<consensus::vm_fate>& vms) {
+  const auto runs = std::ranges::count_if(vms, [](const auto& v) { return v.why_not.empty(); });
+  const auto waits = static_cast<std::size_t>(vms.size()) - static_cast<std::size_t>(runs);
+  std::printf("\nOf %zu VMs that should run %zu would run here, %zu would wait.\n", vms.size(),
+              static_cast<std::size_t>(runs), waits);
+  std::size_t told = 0;
+  for (const auto& v : vms) {
+    if (v.why_not.empty() || told == shown_max) continue;
+    ++told;
+    const auto line = (v.tenant == default_tenant ? "" : v.tenant + "/") + v.name + ": " +
+                      v.why_not + (v.fix.empty() ? "" : "; " + v.fix);
+    std::printf("  %s\n", repl::printable(line).c_str());
+  }
+  if (waits > told) std::printf("  and %zu more\n", waits - told);
+}
+
+// ---------------------------------------------------------------- yes or no
+
+constexpr const char* risk =
+    "\n"
+    "Blixard cannot tell a destroyed host from one that is cut off. If the other nodes are still\n"
+    "running, their VMs will run both there and here, and the writes of the two sides are never\n"
+    "merged. Those nodes exit as soon as they reach this one. Make sure that they are off, and\n"
+    "stay off.\n";
+
+/// 0: it may go on.
+int confirm_recovery(const recover_flags& flags, cluster_id lost) {
+  std::fputs(risk, stderr);
+  std::string typed = flags.cluster;
+  if (typed.empty() && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) {
+    std::fputs("Type the cluster's id to continue: ", stderr);
+    for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
+      typed += static_cast<char>(c);
+  } else if (typed.empty()) {
+    return complain(ctl_exit::usage, "--cluster-id is missing: nothing was changed",
+                    "it confirms which cluster you mean; see blixard recover --help");
+  }
+  if (typed == hex_digits(lost.value())) return 0;
+  return complain(ctl_exit::failed, "that is not the cluster's id: nothing was changed");
+}
+
+int refuse_while(const std::vector<member_word>& others) {
+  const auto one = std::ranges::find(others, true, &member_word::answers);
+  if (one == others.end()) return 0;
+  return complain(
+      ctl_exit::failed,
+      "node " + std::to_string(one->node.id()) + " at " + one->node.address() +
+          " is not lost: it answers",
+      "a majority that is up needs no recovery. Otherwise stop that node, use --dry-run to see "
+      "which of the two has the newest entry, and let the other one join it");
+}
+
+// ---------------------------------------------------------------- on the disk
+
+int failed(const std::string& dir, const storage::storage_error& e) {
+  const bool full = e.code == storage::storage_errc::no_space;
+  return complain(ctl_exit::failed, e.message,
+                  full ? "make room: " + dir + "/reserve may be deleted, too" : "");
+}
+
+/// Of an examination that changes nothing, and of a node that is stopped.
+storage::result<storage::recovery> look(storage::file_system& fs, const std::string& dir) {
+  if (const auto owner = storage::stored_owner(fs, dir); !owner)
+    return tl::unexpected(owner.error());
+  std::unique_ptr<storage::file_lock> held;
+  if (const auto there = fs.exists(dir + "/LOCK"); there && *there) {
+    auto lock = fs.lock(dir + "/LOCK");
+    if (!lock) return tl::unexpected(lock.error());
+    held = std::move(*lock);
+  }
+  return storage::store::examine(fs, dir);
+}
+
+/// What is in doubt may place VMs here that run elsewhere. None starts by a lease of the cluster
+/// that has ended, which may last for a minute.
+void end_lease(const std::string& dir) {
+  if (auto page = vm::lease_page::open(dir + "/lease")) page->revoke();
+}
+
+int say_done(const std::string& dir, const storage::identity& now, const std::string& when) {
+  const auto id = to_string(now.node);
+  std::printf(
+      "\n"
+      "Node %s is now the only member of cluster %s. Start it as usual:\n"
+      "  blixard node --id %s --data-dir %s\n"
+      "%s\n"
+      "New nodes join it with --join. Old members exit when they reach it, and print how to join "
+      "it.\n",
+      id.c_str(), hex_digits(now.cluster.value()).c_str(), id.c_str(), dir.c_str(), when.c_str());
+  return 0;
+}
+
+/// Why there is nothing to recover; empty: there is.
+std::string objection(const remains& r) {
+  const auto self = r.owner.node;
+  if (!r.owner.cluster) return "it has never been part of a cluster";
+  if (!may_be_one(r.snapshot_of, r.owner.cluster))
+    return "its snapshot belongs to cluster " + hex_digits(r.snapshot_of.value()) +
+           ", but its node.json to cluster " + hex_digits(r.owner.cluster.value());
+  if (r.conf.is_witness(self)) return "node " + to_string(self) + " is a witness: it has no data";
+  const auto is_other = [&](node_id id) { return id != self; };
+  if (r.damage.empty() && std::ranges::none_of(r.conf.voters, is_other) &&
+      std::ranges::none_of(r.conf.outgoing, is_other))
+    return "node " + to_string(self) + " is the only voter of its cluster: just start it";
+  return {};
+}
+
+int recover_cluster(const recover_flags& flags) {
+  auto tls = client_tls(flags.tls);
+  if (!tls) return complain(ctl_exit::usage, tls.error().message, tls.error().hint);
+  if (!*tls)  // the others are asked as its node would ask them
+    tls = net::tls_credentials::load(net::tls_folder{flags.data_dir}.files(), std::nullopt)
+              .value_or(nullptr);
+  storage::posix_file_system fs;
+  const auto& dir = flags.data_dir;
+  auto found = look(fs, dir);
+  if (!found) return failed(dir, found.error());
+  if (found->corrupt && !found->corrupt->repairable)
+    return complain(ctl_exit::failed,
+                    dir + "/" + found->corrupt->file + ": " + found->corrupt->what,
+                    "the log cannot be read without it. `blixard restore` takes a backup, or the "
+                    "newest file in " +
+                        dir + "/snap");
+  auto left = consensus::replay(std::move(*found));
+  if (!left) return complain(ctl_exit::failed, dir + ": " + left.error());
+  const auto owner = left->owner;
+  if (consensus::is_half_recovered(*left)) {
+    if (flags.dry_run)
+      return complain(ctl_exit::failed, "a recovery of " + dir + " was interrupted",
+                      "run it without --dry-run");
+    const auto now = consensus::finish_recovery(fs, dir, *left);
+    return now ? say_done(dir, *now, start_of_vms(false)) : failed(dir, now.error());
+  }
+  if (const auto why = objection(*left); !why.empty())
+    return complain(ctl_exit::failed, dir + ": " + why);
+  const auto others = ask_others(*left, *tls);
+  tell(*left, others);
+  tell(consensus::fates_of_vms(std::move(*left)));
+  if (const int no = refuse_while(others); no != 0) return no;
+  if (flags.dry_run) return 0;
+  std::fflush(stdout);
+  if (const int no = confirm_recovery(flags, owner.cluster); no != 0) return no;
+  end_lease(dir);
+  const auto now = consensus::recover(fs, dir, owner,
+                                      {.random = random_bits(),
+                                       .salt = random_bits(),
+                                       .unix_ms = unix_time_ms(),
+                                       .others_are_off = flags.others_are_off});
+  return now ? say_done(dir, *now, start_of_vms(flags.others_are_off)) : failed(dir, now.error());
+}
+
+}  // namespace
+
+int run_recover(const strings& args) {
+  recover_flags flags;
+  if (const int code = parse_recover_flags(args, flags); code != 0) return code;
+  if (!flags.help) return recover_cluster(flags);
+  std::fputs(recover_usage, stdout);
+  std::fputs(tls_usage, stdout);
+  return 0;
+}
+
+}  // namespace blixard::apps

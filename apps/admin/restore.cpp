@@ -1,0 +1,196 @@
+// `blixard restore`: a backup becomes a cluster of one node, in an empty data directory.
+//
+// A backup is a file like those in `snap` (runtime/consensus/storage/README.md), so these can be
+// restored, too. It may also come from the target of a policy (restore_source.hpp). The new cluster
+// has an id of its own: it never mixes with the one that the backup is of.
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <filesystem>
+#include <string_view>
+
+#include "apps/admin/restore_source.hpp"
+#include "apps/commands.hpp"
+#include "runtime/base/config/flags.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/consensus/member/recovery.hpp"
+#include "runtime/net/tls/tls_directory.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* restore_usage =
+    "usage: blixard restore FILE --data-dir D [--id N] [--others-are-off]\n"
+    "       blixard restore --from URL --secrets FILE --data-dir D [...]\n"
+    "\n"
+    "Makes a cluster of one node from a backup (blixard ctl cluster backup), or from the state\n"
+    "that a policy has put on its target.\n"
+    "\n"
+    "  --from URL                 that target\n"
+    "  --secrets FILE             file with its passphrase and keys (-: standard input)\n"
+    "  --cluster ID               whose state, if the target has several\n"
+    "  --taken TIME               the one of that time, in UTC, such as 2026-12-26 [newest]\n"
+    "  --data-dir D               empty, or only with the disks and vms of a former node N\n"
+    "  --id N                     id of the node that will run there [1]\n"
+    "  --others-are-off           all hosts of the backup's cluster are switched off: VMs start "
+    "at\n"
+    "                             once\n";
+
+struct restore_flags {
+  std::string file;  // empty: it comes from `source`
+  restore_source source;
+  std::string data_dir;
+  std::uint64_t id = 1;
+  bool others_are_off = false;
+  bool help = false;
+};
+
+/// Empty: they name one backup.
+std::string problem_with_source(const strings& words, const restore_source& from) {
+  if (words.size() > 1) return "only one file can be restored, not " + words[1] + ", too";
+  if (!from.url.empty() && !words.empty()) return "a backup comes from a file or --from, not both";
+  if (!from.url.empty()) return from.secrets.empty() ? "--from needs --secrets FILE" : "";
+  if (!(from.secrets + from.cluster + from.taken).empty())
+    return "--secrets, --cluster and --taken need --from URL";
+  return words.empty() ? "there is no file to restore" : "";
+}
+
+int parse_restore_flags(const strings& args, restore_flags& flags) {
+  flag_parser parser;
+  std::string id = "1";
+  parser.option("--data-dir", flags.data_dir);
+  parser.option("--id", id);
+  parser.option("--from", flags.source.url);
+  parser.option("--secrets", flags.source.secrets);
+  parser.option("--cluster", flags.source.cluster);
+  parser.option("--taken", flags.source.taken);
+  parser.toggle("--others-are-off", flags.others_are_off);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard restore --help");
+  if (flags.help) return 0;
+  const auto& words = *rest;
+  for (const auto& word : words)
+    if (word.starts_with("-")) return unknown_flag(word, parser.names(), "blixard restore --help");
+  const auto number = parse_unsigned(id, UINT64_MAX);
+  if (!number)
+    return complain(ctl_exit::usage, "--id: " + number.error().message,
+                    "see blixard restore --help");
+  flags.id = *number;
+  auto problem = problem_with_source(words, flags.source);
+  if (problem.empty() && flags.data_dir.empty()) problem = "--data-dir is missing";
+  if (problem.empty() && flags.id == 0) problem = "--id: a node's id cannot be 0";
+  if (!problem.empty()) return complain(ctl_exit::usage, problem, "see blixard restore --help");
+  if (!words.empty()) flags.file = expand_home(words[0], home_directory());
+  flags.data_dir = expand_home(flags.data_dir, home_directory());
+  return 0;
+}
+
+/// What is there that a new node must not find; empty: nothing, or no directory.
+std::string found_in(const std::string& dir) {
+  constexpr std::array<std::string_view, 3> harmless{"disks", "vms", "lost+found"};
+  std::error_code failed;
+  for (const auto& entry : std::filesystem::directory_iterator{dir, failed})
+    if (std::ranges::find(harmless, entry.path().filename().string()) == harmless.end())
+      return entry.path().filename().string();
+  return {};
+}
+
+/// Of a restore that failed: the next one wants an empty directory again.
+void clear(const std::string& dir) {
+  std::error_code ignored;
+  for (const char* made : {"node.json", "meta", "snap", "wal", "tls", "LOCK"})
+    std::filesystem::remove_all(dir + "/" + made, ignored);
+}
+
+storage::result<cluster_id> restore(storage::file_system& fs, const restore_flags& flags,
+                                    consensus::backup from) {
+  const node_id self{flags.id};
+  auto opened = storage::store::open(fs, flags.data_dir,
+                                     {.owner = {self, cluster_id{}}, .salt = random_bits()});
+  if (!opened) return tl::unexpected(opened.error());
+  auto id = consensus::restore(
+      *opened->disk, self, std::move(from),
+      {.random = random_bits(), .unix_ms = unix_time_ms(), .others_are_off = flags.others_are_off});
+  if (!id) clear(flags.data_dir);
+  return id;
+}
+
+/// The backup has no authority, but the keys of the nodes that one has signed for.
+bool had_own_authority(const state::machine& machine) {
+  bool had = false;
+  machine.inventory()->nodes.for_each(
+      [&](const state::node_usage& n) { had = had || !n.facts->key().empty(); });
+  return had;
+}
+
+int found_cluster(const restore_flags& flags, storage::file_system& fs, consensus::backup from) {
+  const auto& dir = flags.data_dir;
+  const auto former = from.cluster;
+  const auto size = from.machine.size();
+  const bool signs = had_own_authority(from.machine);
+  const auto id = restore(fs, flags, std::move(from));
+  if (!id) return complain(ctl_exit::failed, id.error().message);
+  if (signs)
+    if (const auto made = net::tls_folder{dir}.found(node_id{flags.id}); !made) {
+      clear(dir);
+      return complain(ctl_exit::failed, made.error().message);
+    }
+  std::printf(
+      "%zu keys and %zu VMs of cluster %s are in %s, as cluster %s. Start it:\n"
+      "  blixard node --id %llu --data-dir %s\n"
+      "The cluster that the backup was taken from must not run any more. %s\n"
+      "VMs with a disk wait for the node that has it.\n",
+      size.keys, size.vms, hex_digits(former.value()).c_str(), dir.c_str(),
+      hex_digits(id->value()).c_str(), static_cast<unsigned long long>(flags.id), dir.c_str(),
+      start_of_vms(flags.others_are_off).c_str());
+  if (signs)
+    std::printf(
+        "The cluster has a new authority: hosts need new invitations, and people new tokens.\n"
+        "`sudo blixard init --data-dir %s` starts it as the service, on this host's address.\n",
+        dir.c_str());
+  return 0;
+}
+
+int run_from_target(const restore_flags& flags, storage::file_system& fs) {
+  const auto target = target_of(flags.source);
+  if (!target) return complain(ctl_exit::usage, target.error().message, target.error().hint);
+  auto fetched = fetch_state(*target, flags.source);
+  if (!fetched) return complain(ctl_exit::failed, fetched.error().message, fetched.error().hint);
+  if (const int code = found_cluster(flags, fs, std::move(fetched->state)); code != 0) return code;
+  std::printf(
+      "This is the state of %s. Its policies wait for their secrets: see `policy list`.\n"
+      "A VM whose disks are lost comes back from the target, once the node runs:\n"
+      "  blixard vm delete VM --now\n"
+      "  blixard disk delete DISK    (each one that was attached to it)\n"
+      "  blixard backup restore --vm VM --from %s --secrets FILE\n",
+      format_utc(fetched->taken_ms).c_str(), target->url.c_str());
+  return 0;
+}
+
+int restore_cluster(const restore_flags& flags) {
+  if (const auto there = found_in(flags.data_dir); !there.empty())
+    return complain(ctl_exit::failed, flags.data_dir + " is not empty: it has " + there,
+                    "a backup is restored into an empty directory");
+  storage::posix_file_system fs;
+  if (!flags.source.url.empty()) return run_from_target(flags, fs);
+  auto from = consensus::read_backup(fs, flags.file);
+  if (!from) return complain(ctl_exit::failed, from.error().message);
+  return found_cluster(flags, fs, std::move(*from));
+}
+
+}  // namespace
+
+int run_restore(const strings& args) {
+  restore_flags flags;
+  if (const int code = parse_restore_flags(args, flags); code != 0) return code;
+  if (!flags.help) return restore_cluster(flags);
+  std::fputs(restore_usage, stdout);
+  return 0;
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,90 @@
+#include "apps/admin/restore_source.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "messages/byte_limits.hpp"
+#include "messages/limits.hpp"
+#include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/store.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/target_request.hpp"
+
+namespace blixard::apps {
+namespace {
+
+/// Events, sessions and nodes come on top of what clients may store.
+constexpr std::uint64_t state_file_max_bytes = 4 * limits::state_max_bytes;
+
+/// Of several clusters nobody but the user knows which one is lost.
+tl::expected<pb::StoredBackup, error> state_to_take(std::vector<pb::StoredBackup> all,
+                                                    const restore_source& from) {
+  std::erase_if(all, [&](const pb::StoredBackup& one) {
+    return !one.good() || !hex_digits(one.store().cluster()).starts_with(from.cluster);
+  });
+  if (all.empty())
+    return tl::unexpected(make_error(errc::not_found,
+                                     from.url + " has no backup of the state of " +
+                                         (from.cluster.empty() ? "a cluster" : "that cluster"),
+                                     "a new cluster can get its VMs from there all the same: see "
+                                     "`blixard help backup restore`"));
+  std::map<std::uint64_t, std::int64_t> newest;
+  for (const auto& one : all) newest[one.store().cluster()] = one.taken_ms();
+  if (newest.size() > 1) {
+    std::string list;
+    for (const auto& [cluster, taken_ms] : newest)
+      list += (list.empty() ? "" : ", ") + hex_digits(cluster) + " (" + format_utc(taken_ms) + ")";
+    return tl::unexpected(make_error(errc::conflict,
+                                     from.url + " has the states of several clusters: " + list,
+                                     "choose one with --cluster ID"));
+  }
+  return backups::find_backup(all, from.taken).map_error([&](error e) {
+    e.hint = "the oldest is of " + format_utc(all.front().taken_ms()) + ", the newest of " +
+             format_utc(all.back().taken_ms());
+    return e;
+  });
+}
+
+}  // namespace
+
+tl::expected<backup_target, error> target_of(const restore_source& from) {
+  repl::invocation typed;
+  typed.flags = {{"--from", {from.url}}, {"--secrets", {from.secrets}}};
+  return repl::target_of(typed, "--from").and_then([](const pb::BackupTarget& named) {
+    return parse_target(named.url(), named.secrets());
+  });
+}
+
+tl::expected<fetched_state, error> fetch_state(const backup_target& target,
+                                               const restore_source& from) {
+  auto all = backups::backups_of(target, {}, {}, {});
+  if (!all) return tl::unexpected(static_cast<const error&>(all.error()));
+  const auto one = state_to_take(std::move(*all), from);
+  if (!one) return tl::unexpected(one.error());
+
+  std::error_code ignored;
+  std::string folder = std::filesystem::temp_directory_path(ignored) / "blixard-restore.XXXXXX";
+  if (::mkdtemp(folder.data()) == nullptr)
+    return tl::unexpected(system_error("cannot create " + folder));
+  const auto file = folder + "/" + backups::state_file;
+  const auto read = [&]() -> tl::expected<fetched_state, error> {
+    const auto dumped = backups::store{target, one->store().path()}.dump(
+        one->id(), backups::state_file, file, state_file_max_bytes);
+    if (!dumped) return tl::unexpected(static_cast<const error&>(dumped.error()));
+    storage::posix_file_system fs;
+    auto state = consensus::read_backup(fs, file);
+    if (!state) return tl::unexpected(make_error(errc::invalid_state, state.error().message));
+    return fetched_state{std::move(*state), one->taken_ms()};
+  };
+  auto out = read();
+  std::filesystem::remove_all(folder, ignored);
+  return out;
+}
+
+}  // namespace blixard::apps

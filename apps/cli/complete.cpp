@@ -1,0 +1,60 @@
+// Completion for the shells of people, by the tables that the program itself reads: `blixard
+// complete 'vm st'` prints what may stand there, a word a line, names of VMs and nodes included
+// where a node answers soon. Names of files are the shell's own business.
+#include <algorithm>
+#include <cstdio>
+#include <string_view>
+
+#include "apps/cli/credentials.hpp"
+#include "apps/commands.hpp"
+#include "runtime/base/config/settings.hpp"
+#include "runtime/cli/core/complete.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/client/client.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr std::uint32_t completion_timeout_ms = 500;
+
+strings ask_for_names(const repl::completion& wanted) {
+  auto way = way_in(std::nullopt, {});
+  if (!way) return {};
+  client::client client(std::move(*way));
+  return shell::ask_names(client, wanted, completion_timeout_ms);
+}
+
+strings flags_of_node() {
+  strings out{"--config", "--check", "--help"};
+  for (const auto& s : setting_table()) out.push_back("--" + std::string(s.name));
+  return out;
+}
+
+/// `blixard ctl vm list` is `blixard vm list`.
+std::string_view without_ctl(std::string_view line) {
+  return line.starts_with("ctl ") ? line.substr(4) : line;
+}
+
+}  // namespace
+
+int run_complete(const strings& args) {
+  const std::string line = args.empty() ? "" : args[0];
+  const auto word = line.substr(line.find_last_of(' ') + 1);
+  auto found = repl::complete_line(without_ctl(line));
+  if (line.find(' ') == std::string::npos)
+    for (const char* program : {"init", "join", "node", "repl", "ctl", "bench", "wal", "recover",
+                                "restore", "guest", "certs", "version", "help", "login", "logout"})
+      found.candidates.emplace_back(program);
+  else if (line.starts_with("node ") && word.starts_with("-"))
+    found = {word, flags_of_node(), repl::completes::nothing};
+  if (found.live != repl::completes::nothing && found.live != repl::completes::file)
+    std::ranges::move(ask_for_names(found), std::back_inserter(found.candidates));
+  std::ranges::sort(found.candidates);
+  auto& all = found.candidates;
+  all.erase(std::unique(all.begin(), all.end()), all.end());
+  for (const auto& one : found.candidates)
+    if (one.starts_with(found.word)) std::printf("%s\n", one.c_str());
+  return 0;
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,203 @@
+// See credentials.hpp.
+#include "apps/cli/credentials.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <filesystem>
+#include <utility>
+
+#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/config/config.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/input_file.hpp"
+#include "runtime/base/text/env_value.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* how_to_get_in =
+    "on a host of the cluster use sudo; elsewhere run `blixard login`";
+
+std::string text_of_variable(const char* name) {
+  const char* value = std::getenv(name);
+  return value == nullptr ? std::string{} : std::string{bare(value)};
+}
+
+std::vector<endpoint> default_addresses() { return *parse_endpoints(default_connect); }
+
+std::string text_of_login(const login& kept) {
+  std::string where;
+  for (const auto& a : kept.addresses) where += (where.empty() ? "" : ",") + to_string(a);
+  return kept.word.text() + "\n" + (where.empty() ? "" : where + "\n");
+}
+
+/// A node's chain that leads up to the login's authority through a newer one: the cluster has got a
+/// new key. From then on who has only the old one cannot pose as a node. Where the file cannot be
+/// written the next command tries again.
+client::options by_login(const login& kept) {
+  auto out = kept.options();
+  out.on_greeting = [kept](const client::greeting& node) {
+    if (node.authority.empty() || node.authority == kept.word.authority) return;
+    auto newer = kept;
+    newer.word.authority = node.authority;
+    (void)newer.keep(&kept);
+  };
+  out.hint_if_unreached = "these are the nodes of your login; --connect HOST:PORT names others";
+  return out;
+}
+
+/// Without TLS and addresses where there are no such files, or not for this user.
+tl::expected<client::options, error> by_files_of_this_host() {
+  client::options out;
+  const auto may_read = [&out](const std::string& path) {
+    if (::access(path.c_str(), R_OK) == 0) return true;
+    if (errno == EACCES)
+      out.hint_if_unreached = std::string{"--connect HOST:PORT names a node; "} + how_to_get_in;
+    return false;
+  };
+  auto file = path_variable("BLIXARD_CONFIG");
+  if (file.empty()) file = "/etc/blixard/node.toml";
+  if (!may_read(file)) return out;
+  auto sources = system_sources();
+  sources.variables["STATE_DIRECTORY"] = "/var/lib/blixard";  // as the service has it
+  const auto node = parse_node_config(strings{"--config", file}, sources);
+  if (!node) {
+    out.hint_if_unreached = "the settings of this host's node cannot be used (" +
+                            node.error().message + "); " + how_to_get_in;
+    return out;
+  }
+  const auto& config = node->config;
+  const auto own = config.data_dir + "/tls/";
+  // Not the former authorities: a stolen disk may have one of their keys.
+  const auto newest = own + "newest-ca.pem";
+  const auto ca = ::access(newest.c_str(), F_OK) == 0 ? newest : own + "ca.pem";
+  const auto files = config.tls.cert.empty() || config.tls.of_cluster
+                         ? tls_files{.ca = ca, .cert = own + "node.pem", .key = own + "node.key"}
+                         : config.tls;
+  if (!may_read(files.key)) return out;
+  auto tls = net::tls_credentials::load(files, std::nullopt);
+  if (!tls) return tl::unexpected(tls.error());
+  out.tls = std::move(*tls);
+  out.addresses = {config.bind};
+  if (config.bind.host == "0.0.0.0") out.addresses[0].host = "127.0.0.1";
+  if (config.bind.host == "::") out.addresses[0].host = "::1";
+  out.hint_if_unreached = "is this host's node running? --connect HOST:PORT names others";
+  return out;
+}
+
+tl::expected<client::options, error> by_what_is_found() {
+  const auto kept = login::read();
+  if (kept) return by_login(*kept);
+  if (kept.error().code != errc::not_found) return tl::unexpected(kept.error());
+  return by_files_of_this_host();
+}
+
+tl::expected<client::options, error> by_what_is_given(const tls_flags& flags) {
+  auto tls = client_tls(flags);
+  if (!tls) return tl::unexpected(tls.error());
+  client::options out;
+  out.tls = std::move(*tls);
+  const auto text = text_of_variable("BLIXARD_TOKEN");
+  if (out.tls || text.empty()) return out;
+  auto word = word_of_a_person(text);
+  if (word) return login{std::move(*word), {}}.options();
+  word.error().message = "BLIXARD_TOKEN: " + word.error().message;
+  return tl::unexpected(word.error());
+}
+
+}  // namespace
+
+tl::expected<std::vector<endpoint>, error> named_addresses(
+    const std::optional<std::string>& connect) {
+  if (!connect && text_of_variable("BLIXARD_CONNECT").empty()) return std::vector<endpoint>{};
+  return connect_addresses(connect).map_error([](error e) {
+    e.message = "--connect: " + e.message;
+    return e;
+  });
+}
+
+tl::expected<client::options, error> way_in(const std::optional<std::string>& connect,
+                                            const tls_flags& tls) {
+  const auto named = named_addresses(connect);
+  if (!named) return tl::unexpected(named.error());
+  auto out = by_what_is_given(tls);
+  if (!out) return out;
+  if (!out->tls) {
+    auto found = by_what_is_found();
+    if (!found && named->empty()) return found;
+    if (found) out = std::move(*found);
+    out->hint_if_tls = found ? how_to_get_in : found.error().message + "; " + found.error().hint;
+    out->plain_on_loopback = !named->empty();
+  }
+  if (!named->empty()) {
+    out->addresses = *named;
+    out->hint_if_unreached.clear();
+  }
+  if (out->addresses.empty()) out->addresses = default_addresses();
+  return out;
+}
+
+tl::expected<net::word, error> word_of_a_person(std::string_view text) {
+  auto word = net::word::parse(text);
+  if (!word || word->is == net::word::kind::token) return word;
+  return tl::unexpected(make_error(
+      errc::invalid_argument, "this word is an invitation for a host",
+      "`sudo blixard join WORD` uses it; `token create NAME` makes a word for a person"));
+}
+
+std::string login::path() {
+  const auto folder = path_variable("XDG_CONFIG_HOME");
+  return (folder.empty() ? expand_home("~/.config", home_directory()) : folder) + "/blixard/login";
+}
+
+tl::expected<login, error> login::read() {
+  const auto file = path();
+  // Also behind a folder that is another user's, as after `sudo -u`.
+  if (::access(file.c_str(), F_OK) != 0) return tl::unexpected(make_error(errc::not_found, file));
+  const auto unusable = [&](const error& why) {
+    return tl::unexpected(make_error(errc::invalid_argument,
+                                     "the login in " + file + " cannot be used: " + why.message,
+                                     "run `blixard login` again, or `blixard logout`"));
+  };
+  const auto text = read_named_file(file, 64 * limits::KiB);
+  if (!text) return unusable(text.error());
+  const auto line_end = std::min(text->find('\n'), text->size());
+  auto word = word_of_a_person(text->substr(0, line_end));
+  if (!word) return unusable(word.error());
+  const std::string rest{bare(text->substr(line_end))};
+  auto addresses = rest.empty() ? std::vector<endpoint>{} : parse_endpoints(rest);
+  if (!addresses) return unusable(make_error(errc::invalid_argument, "line 2 has no addresses"));
+  return login{std::move(*word), std::move(*addresses)};
+}
+
+tl::expected<void, error> login::keep(const login* instead_of) const {
+  const std::filesystem::path file{path()};
+  std::error_code told_below;
+  std::filesystem::create_directories(file.parent_path().parent_path(), told_below);
+  ::mkdir(file.parent_path().c_str(), 0700);
+  repl::new_file next{file.string(), 0600};
+  if (auto begun = next.begin(); !begun) {
+    if (begun.error().code != errc::conflict) return begun;
+    return tl::unexpected(
+        make_error(errc::conflict, "another command is writing " + file.string(), "try again"));
+  }
+  if (instead_of != nullptr && read().map(text_of_login) != text_of_login(*instead_of)) return {};
+  return next.write(0, text_of_login(*this)).and_then([&] { return next.end(); }).and_then([&] {
+    return next.place();
+  });
+}
+
+client::options login::options() const {
+  client::options out;
+  out.addresses = !addresses.empty()        ? addresses
+                  : !word.addresses.empty() ? word.addresses
+                                            : default_addresses();
+  out.tls = net::tls_credentials::trusting(word.authority);
+  out.token = word.secret;
+  return out;
+}
+
+}  // namespace blixard::apps

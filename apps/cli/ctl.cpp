@@ -1,0 +1,293 @@
+// `blixard ctl`: one command, or one per line of input (--jsonl). Results on stdout, everything
+// else on stderr; the exit code says what came of it (runtime/cli/README.md).
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+
+#include "apps/cli/credentials.hpp"
+#include "apps/commands.hpp"
+#include "runtime/base/config/flags.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/top.hpp"
+#include "runtime/cli/commands/vm/guest_output.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/task.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/cli/shell/console.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/interruption.hpp"
+#include "runtime/cli/shell/jsonl.hpp"
+#include "runtime/cli/shell/viewer.hpp"
+#include "runtime/client/client.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* ctl_usage =
+    "usage: blixard ctl [--connect HOST:PORT[,...]] [-o table|json] [--timeout S] COMMAND "
+    "[ARG...]\n"
+    "       blixard ctl [--connect HOST:PORT[,...]] [--timeout S] --jsonl [--strict]\n"
+    "\n"
+    "  --connect HOST:PORT[,...]  nodes to ask; if one is gone, the next [BLIXARD_CONNECT,\n"
+    "                             127.0.0.1:7001]\n"
+    "  -o table|json              table for people, json for programs [table]\n"
+    "  --timeout S                how long to wait for an answer, in seconds [10]\n"
+    "  --jsonl                    one command per input line, one JSON answer per output line\n"
+    "  --strict                   with --jsonl: exit with the code of the first failure\n";
+
+constexpr const char* exit_codes =
+    "\n"
+    "Exit codes: 0 done, 1 failed and nothing changed, 2 wrong usage, 3 not found, 4 not allowed,\n"
+    "5 no leader or no node reached, 6 conflict, 7 unknown whether it happened, 8 no node can "
+    "take\n"
+    "the VM.\n"
+    "\n";
+
+constexpr std::size_t lines_connections_max = 8;
+
+struct ctl_flags {
+  std::optional<std::string> connect;
+  tls_flags tls;
+  std::string output = "table";
+  std::string timeout;
+  bool jsonl = false;
+  bool strict = false;
+  bool help = false;
+};
+
+/// Takes a flag of ctl's own out of a command's words, where people often put it.
+void hoist(const std::string& flag, strings& words, std::optional<std::string>& to) {
+  for (std::size_t i = 0; i < words.size() && words[i] != "--"; ++i) {
+    const bool separate = words[i] == flag && i + 1 < words.size();
+    if (!separate && !words[i].starts_with(flag + "=")) continue;
+    to = separate ? words[i + 1] : words[i].substr(flag.size() + 1);
+    const auto at = words.begin() + static_cast<std::ptrdiff_t>(i);
+    words.erase(at, at + (separate ? 2 : 1));
+    return;
+  }
+}
+
+bool write_out(std::string_view text) {
+  return std::fwrite(text.data(), 1, text.size(), stdout) == text.size() &&
+         std::fflush(stdout) == 0;
+}
+
+/// The text of a result: as it is for a pipe, harmless for a terminal.
+std::string result_text(const repl::command_result& r, const repl::invocation& inv) {
+  winsize screen{};
+  if (::isatty(STDOUT_FILENO) != 1 || ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) != 0)
+    return repl::render_text(r, inv, repl::any_width);
+  return repl::for_terminal(repl::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
+}
+
+/// In the place of what the terminal shows, and no more than it has room for.
+void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
+  auto text = r.ok() ? result_text(r, inv) : repl::render_failure(r, &inv);
+  if (winsize screen{};
+      ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0 && screen.ws_row > 2 && screen.ws_col > 0)
+    text = repl::first_rows(text, screen.ws_row, screen.ws_col);
+  (void)write_out("\x1b[H\x1b[2J" + text);
+}
+
+/// Shows a result and turns it into the exit code.
+int show(const repl::command_result& r, const repl::invocation* inv, bool json) {
+  // Output that cannot be written is noticed at the end of the program.
+  if (json)
+    (void)write_out(repl::render_json(r, inv) + "\n");
+  else if (inv != nullptr)
+    (void)write_out(result_text(r, *inv));
+  if (!json && !r.ok()) std::fputs(repl::render_failure(r, inv).c_str(), stderr);
+  if (auto errors = json ? std::string{} : repl::errors_of_guest(r); !errors.empty()) {
+    if (::isatty(STDERR_FILENO) == 1) errors = repl::for_terminal(errors);
+    std::fwrite(errors.data(), 1, errors.size(), stderr);
+  }
+  return repl::exit_code_of(r);
+}
+
+/// Asks on the terminal; what is not answered is no.
+bool confirm(const std::string& question) {
+  std::fputs(repl::for_terminal(question + " [y/N] ").c_str(), stderr);
+  std::string answer;
+  for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
+    answer += static_cast<char>(c);
+  return shell::is_yes(answer);
+}
+
+/// `output`: the form of the answer where the command does not say it.
+int run_one(client::client& client, repl::invocation inv, const std::string& output) {
+  using repl::action;
+  const auto act = inv.spec->act;
+  if (act == action::timing || act == action::source || act == action::quit)
+    return show(repl::result_of(make_error(errc::invalid_argument,
+                                           inv.spec->name() + " has no meaning here",
+                                           "this command is for the shell")),
+                &inv, inv.value("-o").value_or(output) == "json");
+  if (act == action::console) {
+    const auto end = shell::run_console(client, inv, {});
+    return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
+  }
+  if (shell::wants_viewer(inv)) {
+    const shell::interruption left;
+    const auto end = shell::run_viewer(client, inv, left.fd(), stderr);
+    return end.ok() ? 0 : show(end, &inv, inv.value("-o").value_or(output) == "json");
+  }
+  inv = repl::as_run_for({.json = output == "json", .terminal = ::isatty(STDOUT_FILENO) == 1},
+                         std::move(inv));
+  const bool refreshes = inv.spec->act != act;
+  const shell::interruption interrupted;
+  if (const auto ok = shell::number_nodes(client, inv); !ok)
+    return show(repl::result_of(ok.error()), &inv, inv.value("-o").value_or(output) == "json");
+  repl::task task(inv, {}, 10'000);
+  auto shown = task.shown();  // the task moves into the driver
+  const bool json = shown.value("-o").value_or(output) == "json";
+  shell::driver_hooks hooks;
+  hooks.stop_fd = interrupted.fd();
+  hooks.partial = [&](const repl::command_result& r) {
+    refreshes ? fill_screen(r, shown) : (void)show(r, &shown, json);
+  };
+  hooks.note = [&](const std::string& text) {
+    std::fputs(repl::for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
+  };
+  if (::isatty(STDERR_FILENO) == 1) hooks.progress = shell::show_progress;
+  if (::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) hooks.confirm = confirm;
+  const auto end = shell::run_task(client, std::move(task), hooks);
+  if (!json) shell::name_nodes(client, end, shown);
+  interrupted.pass_on();
+  return show(end, &shown, json);
+}
+
+/// The exit code is 0 when all lines are answered, or with `strict` that of the first that failed.
+int run_lines(client::client& client, std::uint32_t timeout_ms, bool strict) {
+  std::string out;
+  shell::jsonl_options options;
+  options.timeout_ms = timeout_ms;
+  shell::jsonl_session session(client, options, [&out](const std::string& line) {
+    out += line;
+    out += '\n';
+  });
+  std::array<char, 64 * 1024> bytes;
+  bool reading = true;
+  while (true) {
+    if (!out.empty() && !write_out(std::exchange(out, {}))) return ctl_exit::unknown;
+    if (session.finished()) return strict ? session.first_failure() : 0;
+    const auto now = shell::system_clock();
+    int wait = session.wait_ms(now.mono_ms);
+    if (const int own = client.wait_ms(); own >= 0) wait = wait < 0 ? own : std::min(wait, own);
+    std::array<pollfd, 2> fds{pollfd{client.wait_fd(), POLLIN, 0},
+                              pollfd{reading && session.wants_input() ? 0 : -1, POLLIN, 0}};
+    ::poll(fds.data(), fds.size(), wait);
+    session.turn(shell::system_clock());
+    if (fds[1].revents != 0) {
+      const auto n = ::read(0, bytes.data(), bytes.size());
+      if (n > 0) {
+        session.feed({bytes.data(), static_cast<std::size_t>(n)}, shell::system_clock());
+      } else if (n == 0 || errno != EINTR) {
+        reading = false;
+        session.end_of_input(shell::system_clock());
+      }
+    }
+    client.process();
+    session.turn(shell::system_clock());
+  }
+}
+
+int parse_ctl_flags(const strings& args, ctl_flags& flags, strings& words) {
+  flag_parser parser;
+  parser.stop_at_first_argument();
+  parser.option("--connect", flags.connect);
+  add_tls_flags(parser, flags.tls);
+  parser.option("-o,--output", flags.output);
+  parser.option("--timeout", flags.timeout);
+  parser.toggle("--jsonl", flags.jsonl);
+  parser.toggle("--strict", flags.strict);
+  parser.toggle("--help,-h", flags.help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard ctl --help");
+  words = *rest;
+  if (!words.empty() && words[0].starts_with("-") && words[0] != "--")
+    return unknown_flag(words[0], parser.names(), "blixard ctl --help");
+  if (!words.empty() && words[0] == "--") words.erase(words.begin());
+  hoist("--connect", words, flags.connect);
+  hoist("--tls-ca", words, flags.tls.ca);
+  hoist("--tls-cert", words, flags.tls.cert);
+  hoist("--tls-key", words, flags.tls.key);
+  if (flags.output != "table" && flags.output != "json")
+    return complain(ctl_exit::usage, "-o: \"" + flags.output + "\" is neither table nor json");
+  return 0;
+}
+
+/// Parses the command's words and hands ctl's own flags on to it.
+tl::expected<repl::invocation, error> parse_words(const strings& words, const ctl_flags& flags) {
+  auto inv = repl::parse_command(words);
+  if (inv && !flags.timeout.empty() && !inv->has("--timeout"))
+    inv->flags["--timeout"] = {flags.timeout};
+  return inv;
+}
+
+/// The form of the answer to words that are no command: a program that asked for JSON gets JSON.
+std::string output_of(const strings& words, const ctl_flags& flags) {
+  const auto at = std::ranges::find(words, "-o");
+  return at != words.end() && std::next(at) != words.end() ? *std::next(at) : flags.output;
+}
+
+}  // namespace
+
+int run_ctl(const strings& args) {
+  ctl_flags flags;
+  strings words;
+  if (const int code = parse_ctl_flags(args, flags, words); code != 0) return code;
+  if (flags.help) {
+    std::fputs(ctl_usage, stdout);
+    std::fputs(tls_usage, stdout);
+    std::fputs(exit_codes, stdout);
+    std::fputs(repl::help_text({})->c_str(), stdout);
+    return 0;
+  }
+  const auto addresses = connect_addresses(flags.connect);
+  if (!addresses)
+    return complain(ctl_exit::usage, "--connect: " + addresses.error().message,
+                    addresses.error().hint);
+  std::uint64_t timeout_ms = 10'000;
+  if (!flags.timeout.empty()) {
+    const auto ms = parse_duration_ms(flags.timeout);
+    if (!ms || *ms == 0)
+      return complain(ctl_exit::usage, "--timeout: \"" + flags.timeout + "\" is not a duration",
+                      "such as 2 or 0.5");
+    timeout_ms = *ms;
+  }
+  const auto way = way_in(flags.connect, flags.tls);
+  client::options options;
+  options.addresses = *addresses;
+  if (way) options = *way;
+  if (flags.jsonl) {
+    if (!words.empty())
+      return complain(ctl_exit::usage, "--jsonl takes its commands from standard input");
+    if (!way) return show(repl::result_of(way.error()), nullptr, false);
+    // Many commands are worth a connection to whoever leads.
+    options.lanes = std::min(options.addresses.size(), lines_connections_max);
+    client::client client(std::move(options));
+    return run_lines(client,
+                     static_cast<std::uint32_t>(std::min<std::uint64_t>(timeout_ms, UINT32_MAX)),
+                     flags.strict);
+  }
+  if (flags.strict) return complain(ctl_exit::usage, "--strict needs --jsonl");
+  if (words.empty())
+    return complain(ctl_exit::usage, "there is no command", "see blixard ctl --help");
+  auto inv = parse_words(words, flags);
+  const bool json =
+      (inv ? inv->value("-o").value_or(flags.output) : output_of(words, flags)) == "json";
+  if (!inv) return show(repl::result_of(inv.error()), nullptr, json);
+  if (!way && inv->spec->act != repl::action::help)
+    return show(repl::result_of(way.error()), nullptr, json);
+  client::client client(std::move(options));
+  return run_one(client, std::move(*inv), flags.output);
+}
+
+}  // namespace blixard::apps

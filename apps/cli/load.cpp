@@ -1,0 +1,236 @@
+#include "apps/cli/load.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <random>
+#include <string>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/durations.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/client/client.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr std::uint64_t progress_every_ns = 200 * ns_per_ms;
+constexpr std::uint64_t pause_after_error_ns = 10 * ns_per_ms;
+constexpr std::uint64_t drain_ns = 1'000 * ns_per_ms;  // for answers after the time is up
+constexpr std::size_t open_outstanding_max = 4096;
+
+std::string key_name(std::size_t i) { return "bench/" + std::to_string(i); }
+
+/// The code of an answer, without reading the rest of it where it is good.
+errc code_of(const repl::reply& r, pb::Answer& scratch) {
+  if (!r) return r.error().code;
+  if (!scratch.ParseFromArray(r->data(), static_cast<int>(r->size()))) return errc::internal;
+  const auto number = scratch.error();
+  return number < static_cast<std::uint32_t>(errc_count) ? static_cast<errc>(number)
+                                                         : errc::internal;
+}
+
+class load {
+ public:
+  load(const load_options& o, const load_progress& progress)
+      : options_(o), progress_(progress), client_(client_options(o)), random_(o.seed) {
+    prepare();
+    paused_.reserve(o.clients);
+  }
+
+  load_result run() {
+    begin_ = monotonic_ns();
+    last_good_ = begin_;
+    end_ = begin_ + options_.duration_ms * ns_per_ms;
+    if (options_.rate > 0)
+      run_open();
+    else
+      run_closed();
+    drain();
+    result_.unfinished = client_.outstanding();
+    result_.seconds = static_cast<double>(std::max(last_answer_, begin_ + 1) - begin_) / 1e9;
+    return std::move(result_);
+  }
+
+ private:
+  static client::options client_options(const load_options& o) {
+    auto out = o.way_in;
+    out.addresses = o.addresses;
+    out.lanes = std::max<std::size_t>(1, o.connections);
+    return out;
+  }
+
+  /// What all requests have in common; the value gets a number of its own with every put.
+  void prepare() {
+    std::mt19937_64 bytes(options_.seed ^ 0x9E3779B97F4A7C15ULL);
+    put_.set_time_ms(unix_time_ms());
+    auto& value = *put_.mutable_kv_put()->mutable_value();
+    value.resize(options_.value_bytes);
+    for (auto& c : value) c = static_cast<char>('a' + bytes() % 26);
+    get_.set_stale(options_.stale);
+  }
+
+  /// Made when it is due: ten thousand requests made in advance would have to come out of memory
+  /// that is cold by then, which takes longer.
+  repl::request make_request(bool read) {
+    const auto key = key_name(random_() % options_.keys);
+    if (read) {
+      get_.mutable_kv_get()->set_key(key);
+      return {.kind = options_.stale ? frame_kind::local : frame_kind::query,
+              .body = encode(get_),
+              .target = {},
+              .timeout_ms = options_.timeout_ms};
+    }
+    auto& put = *put_.mutable_kv_put();
+    put.set_key(key);
+    auto& value = *put.mutable_value();
+    ++puts_;
+    std::memcpy(value.data(), &puts_, std::min(value.size(), sizeof puts_));
+    return {.kind = frame_kind::command,
+            .body = encode(put_),
+            .target = {},
+            .timeout_ms = options_.timeout_ms};
+  }
+
+  static slice encode(const google::protobuf::MessageLite& m) {
+    const auto size = m.ByteSizeLong();
+    auto bytes = buffer::make_brief(std::max<std::size_t>(size, 1));
+    auto* to = bytes->data();
+    m.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(to));
+    return slice{std::move(bytes), to, size};
+  }
+
+  void run_closed() {
+    for (std::uint32_t c = 0; c < options_.clients; ++c) start(c, monotonic_ns());
+    while (true) {
+      const auto now = monotonic_ns();
+      if (now >= end_) return;
+      wake_paused(now);
+      report(now);
+      client_.poll(paused_.empty() ? 50 : 5);
+    }
+  }
+
+  void run_open() {
+    const double interval = 1e9 / options_.rate;
+    std::uint64_t n = 0;
+    while (true) {
+      const auto now = monotonic_ns();
+      if (now >= end_) return;
+      while (intended(n, interval) <= now && intended(n, interval) < end_) {
+        if (client_.outstanding() < open_outstanding_max)
+          start(static_cast<std::uint32_t>(n % options_.clients), intended(n, interval));
+        else
+          ++result_.late_starts;
+        ++n;
+      }
+      report(now);
+      const auto next = intended(n, interval);
+      client_.poll(next > now + ns_per_ms ? 1 : 0);
+    }
+  }
+
+  [[nodiscard]] std::uint64_t intended(std::uint64_t n, double interval) const {
+    return begin_ + static_cast<std::uint64_t>(static_cast<double>(n) * interval);
+  }
+
+  /// Waits for what is outstanding; answers that come now still count, new requests do not start.
+  void drain() {
+    draining_ = true;
+    const auto until = monotonic_ns() + drain_ns;
+    while (client_.outstanding() > 0 && monotonic_ns() < until) client_.poll(10);
+  }
+
+  void start(std::uint32_t who, std::uint64_t intended_ns) {
+    const bool read = options_.reads > 0 && coin_(random_) < options_.reads;
+    const auto slot = take_slot();
+    flights_[slot] = {intended_ns, who, read};
+    // Two words of capture: std::function keeps them without an allocation.
+    client_.submit(make_request(read), who,
+                   [this, slot](const repl::reply& r) { finish(slot, r); });
+  }
+
+  std::uint32_t take_slot() {
+    if (free_.empty()) {
+      flights_.emplace_back();
+      return static_cast<std::uint32_t>(flights_.size() - 1);
+    }
+    const auto slot = free_.back();
+    free_.pop_back();
+    return slot;
+  }
+
+  /// An operation in flight.
+  struct flight {
+    std::uint64_t at_ns = 0;
+    std::uint32_t who = 0;
+    bool read = false;
+  };
+
+  void finish(std::uint32_t slot, const repl::reply& r) {
+    const auto s = flights_[slot];
+    free_.push_back(slot);
+    auto code = code_of(r, scratch_);
+    if (s.read && code == errc::not_found) code = errc::ok;  // the key was never put
+    const auto now = monotonic_ns();
+    last_answer_ = now;
+    if (code == errc::ok) {
+      (s.read ? result_.gets : result_.puts).add(now - s.at_ns);
+      result_.longest_gap_ns = std::max(result_.longest_gap_ns, now - last_good_);
+      last_good_ = now;
+    } else {
+      ++result_.errors;
+      ++result_.errors_by_code[code];
+    }
+    if (draining_ || options_.rate > 0) return;
+    if (code == errc::ok)
+      start(s.who, now);
+    else
+      paused_.push_back({now + pause_after_error_ns, s.who});
+  }
+
+  void wake_paused(std::uint64_t now) {
+    std::erase_if(paused_, [&](const std::pair<std::uint64_t, std::uint32_t>& p) {
+      if (p.first > now) return false;
+      start(p.second, now);
+      return true;
+    });
+  }
+
+  void report(std::uint64_t now) {
+    if (!progress_ || now - last_report_ < progress_every_ns) return;
+    last_report_ = now;
+    progress_((now - begin_) / ns_per_ms, result_.operations());
+  }
+
+  const load_options& options_;
+  const load_progress& progress_;
+  client::client client_;
+  std::mt19937_64 random_;
+  std::uniform_real_distribution<double> coin_{0, 1};
+  pb::Command put_;
+  pb::Query get_;
+  std::uint64_t puts_ = 0;
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> paused_;  // until when, which client
+  std::vector<flight> flights_;
+  std::vector<std::uint32_t> free_;
+  pb::Answer scratch_;
+  load_result result_;
+  bool draining_ = false;
+  std::uint64_t begin_ = 0;
+  std::uint64_t end_ = 0;
+  std::uint64_t last_answer_ = 0;
+  std::uint64_t last_good_ = 0;
+  std::uint64_t last_report_ = 0;
+};
+
+}  // namespace
+
+load_result run_load(const load_options& options, const load_progress& progress) {
+  return load(options, progress).run();
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,122 @@
+// `blixard login` keeps a word for later commands, once the cluster has said whose it is; `blixard
+// logout` forgets it.
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <utility>
+
+#include "apps/cli/credentials.hpp"
+#include "apps/commands.hpp"
+#include "runtime/base/config/flags.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/raw_terminal.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* login_usage =
+    "usage: blixard login [WORD] [--connect HOST:PORT[,...]]\n"
+    "       blixard logout\n"
+    "\n"
+    "login keeps the word of `token create NAME` for your later commands, in\n"
+    "~/.config/blixard/login. Without WORD it asks for it, or reads standard input: other users\n"
+    "can see the arguments of a command. logout forgets the word; `token revoke ID` ends it.\n"
+    "\n"
+    "  --connect HOST:PORT[,...]  nodes to ask, now and later [those that the word names]\n";
+
+constexpr std::size_t pasted_max_bytes = 4096;
+
+/// One line, which is not shown. Nothing: Ctrl-C.
+std::optional<std::string> ask_for_word() {
+  constexpr char ctrl_d = 0x04;
+  constexpr char erase = 0x7f;
+  const shell::raw_terminal quiet{STDIN_FILENO, shell::raw_terminal::mode::keys, true};
+  std::fputs("word (it is not shown): ", stderr);
+  std::string out;
+  char c = 0;
+  while (out.size() < pasted_max_bytes && ::read(STDIN_FILENO, &c, 1) == 1 && c != '\r' &&
+         c != '\n' && c != ctrl_d && c != shell::ctrl_c) {
+    if (c != erase)
+      out += c;
+    else if (!out.empty())
+      out.pop_back();
+  }
+  ::tcflush(STDIN_FILENO, TCIFLUSH);  // the rest of a paste is not for the shell and its history
+  std::fputs("\r\n", stderr);
+  return c == shell::ctrl_c ? std::nullopt : std::optional{out};
+}
+
+std::optional<std::string> word_given(const strings& words) {
+  std::string out;
+  for (const auto& part : words) out += part;
+  if (!words.empty()) return out;
+  if (::isatty(STDIN_FILENO) == 1) return ask_for_word();
+  out.resize(pasted_max_bytes);
+  out.resize(std::fread(out.data(), 1, out.size(), stdin));
+  return out;
+}
+
+int not_logged_in(const error& why) {
+  std::fputs(repl::render_failure(repl::result_of(why), nullptr).c_str(), stderr);
+  return repl::ctl_exit_code(why.code);
+}
+
+int log_in(login wanted) {
+  client::client nodes(wanted.options());
+  const auto whoami = *repl::parse_command(strings{"whoami"});
+  const auto who = shell::run_task(nodes, repl::task(whoami, {}, 10'000), {});
+  if (!who.ok()) return not_logged_in(who.failure);
+  if (auto newest = nodes.last_greeting().authority; !newest.empty())
+    wanted.word.authority = std::move(newest);
+  if (const auto kept = wanted.keep(); !kept) return not_logged_in(kept.error());
+  std::printf("logged in as %s", repl::render_text(who, whoami).c_str());
+  for (const char* variable : {"BLIXARD_TLS_CERT", "BLIXARD_TOKEN"})
+    if (!path_variable(variable).empty())
+      std::fprintf(stderr, "note: %s is set, and counts instead of the login\n", variable);
+  return 0;
+}
+
+}  // namespace
+
+int run_login(const strings& args) {
+  std::optional<std::string> connect;
+  bool help = false;
+  flag_parser parser;
+  parser.option("--connect", connect);
+  parser.toggle("--help,-h", help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard login --help");
+  if (help) {
+    std::fputs(login_usage, stdout);
+    return 0;
+  }
+  const auto& words = *rest;
+  for (const auto& one : words)
+    if (one.starts_with("-")) return unknown_flag(one, parser.names(), "blixard login --help");
+  auto addresses = named_addresses(connect);
+  if (!addresses) return not_logged_in(addresses.error());
+  const auto text = word_given(words);
+  if (!text) return ctl_exit::failed;
+  auto word = word_of_a_person(*text);
+  if (!word) return not_logged_in(word.error());
+  return log_in({std::move(*word), std::move(*addresses)});
+}
+
+int run_logout(const strings& args) {
+  if (args == strings{"--help"} || args == strings{"-h"}) return run_login(args);
+  if (!args.empty()) return unknown_flag(args[0], {"--help"}, "blixard logout --help");
+  const auto file = login::path();
+  if (::unlink(file.c_str()) == 0)
+    std::puts("logged out; the word stays valid until it ends or is revoked");
+  else if (errno == ENOENT)
+    std::puts("you were not logged in");
+  else
+    return complain(ctl_exit::failed, "cannot remove " + file + ": " + system_text());
+  return 0;
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,71 @@
+// `blixard repl`: the shell on a running node, over the network.
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "apps/cli/credentials.hpp"
+#include "apps/commands.hpp"
+#include "apps/version.hpp"
+#include "runtime/base/config/flags.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/interruption.hpp"
+#include "runtime/cli/shell/shell.hpp"
+#include "runtime/client/client.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr const char* repl_usage =
+    "usage: blixard repl [--connect HOST:PORT[,...]] [--tls-ca F --tls-cert F --tls-key F]\n"
+    "\n"
+    "A shell on a running node. Standard input that is not a terminal is a script: it stops at "
+    "the\n"
+    "first error, with that error's exit code (see blixard ctl --help).\n";
+
+/// Of a script: whoever ends it ends what it has begun.
+int run_piped_lines(client::client& client) {
+  const shell::interruption interrupted;
+  shell::shell_options options;
+  options.stop_fd = interrupted.fd();
+  const int code = shell::run_shell(client, options);
+  interrupted.pass_on();
+  return code;
+}
+
+}  // namespace
+
+int run_repl(const strings& args) {
+  std::optional<std::string> connect;
+  tls_flags tls_given;
+  bool help = false;
+  flag_parser parser;
+  parser.option("--connect", connect);
+  add_tls_flags(parser, tls_given);
+  parser.toggle("--help,-h", help);
+  const auto rest = parser.parse(args);
+  if (!rest) return complain(ctl_exit::usage, rest.error(), "see blixard repl --help");
+  if (help) {
+    std::fputs(repl_usage, stdout);
+    std::fputs("\n", stdout);
+    std::fputs(tls_usage, stdout);
+    return 0;
+  }
+  if (!rest->empty()) return unknown_flag(rest->front(), parser.names(), "blixard repl --help");
+  auto way = way_in(connect, tls_given);
+  if (!way)
+    return complain(repl::ctl_exit_code(way.error().code), way.error().message, way.error().hint);
+  client::client client(std::move(*way));
+  if (::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) return run_piped_lines(client);
+  const auto status = shell::ask_once(client, repl::build::local_status(3000));
+  if (!status.ok()) {
+    std::fputs(repl::render_failure(status, nullptr).c_str(), stderr);
+    return repl::ctl_exit_code(status.failure.code);
+  }
+  std::printf("blixard %s, connected to node %s. help lists the commands, Ctrl-D leaves.\n",
+              version, to_string(client.connected_node()).c_str());
+  return shell::run_shell(client, {});
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,29 @@
+// Programs of a few lines of shell that belong to Blixard: `blixard guest`, `blixard certs`. They
+// lie in PREFIX/libexec/blixard where it is installed, in scripts/ of the checkout that it was
+// built in.
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "apps/commands.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::apps {
+
+int run_script(const std::string& name, const strings& args) {
+  std::error_code failed;
+  const auto here = std::filesystem::read_symlink("/proc/self/exe", failed).parent_path();
+  auto script = (here / "../libexec/blixard" / name).lexically_normal().string();
+  // PROGRAM is build/KIND/apps/blixard there.
+  if (::access(script.c_str(), X_OK) != 0)
+    if (auto other = (here / "../../../scripts" / name).lexically_normal().string();
+        ::access(other.c_str(), X_OK) == 0)
+      script = std::move(other);
+  strings words{script};
+  words.insert(words.end(), args.begin(), args.end());
+  ::execv(script.c_str(), pointers_to(words).data());
+  return complain(ctl_exit::failed, system_error(script).message);
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,106 @@
+#include "apps/node/duplicate_check.hpp"
+
+#include <fmt/format.h>
+
+#include <optional>
+#include <utility>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/client/client.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr std::uint32_t lookup_timeout_ms = 1000;
+
+slice question(node_id about) {
+  pb::Query q;
+  q.set_stale(true);
+  q.mutable_node_show()->set_id(about.value());
+  return to_slice(q);
+}
+
+/// Where `self` was last, as the members say; nothing: none of them answers within two seconds.
+std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> members,
+                                        const asks_as& as) {
+  if (members.empty()) return std::nullopt;
+  client::client client{{.addresses = std::move(members),
+                         .connect_timeout_ms = lookup_timeout_ms / 4,
+                         .cluster = as.cluster,
+                         .tls = as.tls}};
+  std::optional<endpoint> found;
+  client.submit(
+      {.kind = frame_kind::local, .body = question(self), .timeout_ms = 2 * lookup_timeout_ms},
+      [&](const repl::reply& reply) {
+        pb::Answer a;
+        if (!reply || !a.ParseFromArray(reply->data(), static_cast<int>(reply->size())) ||
+            a.nodes().nodes_size() != 1)
+          return;
+        if (const auto where = parse_endpoint(a.nodes().nodes(0).address())) found = *where;
+      });
+  while (client.outstanding() > 0) client.poll(static_cast<int>(lookup_timeout_ms));
+  return found;
+}
+
+}  // namespace
+
+node_id who_is_at(const endpoint& where, const asks_as& as) {
+  client::client client{{.addresses = {where},
+                         .connect_timeout_ms = lookup_timeout_ms,
+                         .cluster = as.cluster,
+                         .tls = as.tls}};
+  node_id found;
+  client.submit(
+      {.kind = frame_kind::local, .body = question(node_id{1}), .timeout_ms = lookup_timeout_ms},
+      [](const repl::reply&) {});
+  while (client.outstanding() > 0 && !found) {
+    client.poll(static_cast<int>(lookup_timeout_ms));
+    found = client.connected_node();
+  }
+  // It may have no place for another client.
+  const auto greeted = client.last_greeting();
+  return found || greeted.cluster != as.cluster ? found : greeted.node;
+}
+
+namespace {
+
+start_result<void> runs_already(const node_config& config, const endpoint& place) {
+  return tl::unexpected(start_error{
+      static_cast<int>(exit_code::foreign_data),
+      fmt::format("node {} runs already, at {}: {} holds a copy of its data. Stop that one first, "
+                  "if this one is to take its place; a new node needs an --id of its own and an "
+                  "empty data directory",
+                  config.id.value(), to_string(place), config.data_dir)});
+}
+
+}  // namespace
+
+start_result<void> check_own_place(const node_config& config, const node_disk& disk,
+                                   const tls_ptr& tls) {
+  if (!disk.cluster || !config.advertise ||
+      who_is_at(*config.advertise, {disk.cluster, tls}) != config.id)
+    return {};
+  return runs_already(config, *config.advertise);
+}
+
+start_result<void> check_is_alone(const node_config& config, const node_disk& disk,
+                                  const std::vector<actors::member_address>& members,
+                                  const std::string& own, const tls_ptr& tls) {
+  const asks_as as{disk.cluster, tls};
+  std::vector<endpoint> places;  // of this id
+  std::vector<endpoint> others = config.join;
+  for (const auto& m : members)
+    if (const auto where = parse_endpoint(m.address))
+      (m.id == config.id ? places : others).push_back(*where);
+  // The original may have moved since.
+  if (disk.copy)
+    if (const auto last = last_address_of(config.id, std::move(others), as))
+      places.push_back(*last);
+  for (const auto& place : places)
+    if (to_string(place) != own && who_is_at(place, as) == config.id)
+      return runs_already(config, place);
+  return {};
+}
+
+}  // namespace blixard::apps

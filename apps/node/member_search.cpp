@@ -1,0 +1,99 @@
+#include "apps/node/member_search.hpp"
+
+#include <spdlog/spdlog.h>
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <utility>
+
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using namespace std::chrono_literals;
+constexpr auto search_interval = 2s;
+constexpr std::uint64_t leaderless_ns = 10'000'000'000;
+constexpr std::uint64_t advise_every_ns = 60'000'000'000;
+
+}  // namespace
+
+member_search::member_search(const actors::shared_facts& facts, std::vector<endpoint> places,
+                             asks_as as, found_fn found)
+    : facts_(facts),
+      places_(std::move(places)),
+      as_(std::move(as)),
+      found_(std::move(found)),
+      thread_([this] { run(); }) {}
+
+member_search::~member_search() {
+  {
+    const std::lock_guard guard(lock_);
+    ended_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void member_search::run() {
+  prctl(PR_SET_NAME, "blixard-search");
+  do {
+    const auto links = facts_.links.load();
+    if (!links) continue;
+    look(*links);
+    advise(*links);
+  } while (wait());
+}
+
+/// Returns whether there is a next look.
+bool member_search::wait() {
+  std::unique_lock guard(lock_);
+  return !changed_.wait_for(guard, search_interval, [this] { return ended_; });
+}
+
+bool member_search::is_over() {
+  const std::lock_guard guard(lock_);
+  return ended_;
+}
+
+void member_search::look(const actors::link_view& links) {
+  const auto is_missing = [](const auto& l) { return !l.connected; };
+  if (std::ranges::none_of(links.links, is_missing)) return;
+  for (const auto& place : places_) {
+    const auto where = net::address::parse(to_string(place));
+    const auto is_there = [&](const auto& l) { return l.connected && l.where == *where; };
+    if (!where || std::ranges::any_of(links.links, is_there)) continue;
+    if (is_over()) return;
+    const node_id who = who_is_at(place, as_);
+    if (std::ranges::any_of(links.links,
+                            [&](const auto& l) { return l.node == who && !l.connected; }))
+      found_(who, *where);
+  }
+}
+
+void member_search::advise(const actors::link_view& links) {
+  const auto now = net::monotonic_ns();
+  if (facts_.flags->leader()) {
+    leaderless_since_ns_ = 0;
+    return;
+  }
+  if (leaderless_since_ns_ == 0) leaderless_since_ns_ = now;
+  if (now - leaderless_since_ns_ < leaderless_ns) return;
+  if (advised_ns_ != 0 && now - advised_ns_ < advise_every_ns) return;
+  std::string missing;
+  for (const auto& l : links.links)
+    if (!l.connected)
+      missing += (missing.empty() ? "node " : ", node ") + to_string(l.node) + " at " +
+                 l.where.to_string();
+  if (missing.empty()) return;
+  advised_ns_ = now;
+  spdlog::warn(
+      "there is no leader, and this node cannot reach {}. Start the nodes that are down. If a node "
+      "has moved to another address, restart this node with --join HOST:PORT of any member. If a "
+      "majority is gone for good, see blixard recover --help",
+      missing);
+}
+
+}  // namespace blixard::apps

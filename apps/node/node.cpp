@@ -1,0 +1,690 @@
+// Assembles a node: opens the disk, listens, joins, spawns the actors, wires them, and takes it all
+// down again in the reverse order.
+//
+//   main thread     starts everything, then waits for a signal
+//   I/O loop        transport, router, raft, node-state, cache      WAL loop   wal actor
+//   CAF scheduler   planner, vm, repl        supervisor   VMs       exposer    metrics
+//   HTTP loop       the API, the page
+#include "apps/node/node.hpp"
+
+#include <fmt/format.h>
+#include <signal.h>
+#include <spdlog/spdlog.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+#include <caf/actor_registry.hpp>
+#include <caf/actor_system.hpp>
+#include <caf/actor_system_config.hpp>
+#include <caf/send.hpp>
+
+#include <array>
+#include <filesystem>
+#include <future>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "actors/cache/cache.hpp"
+#include "actors/host/enrollment.hpp"
+#include "actors/host/images.hpp"
+#include "actors/host/vm.hpp"
+#include "actors/hosted.hpp"
+#include "actors/node_state/node_state.hpp"
+#include "actors/node_state/planner.hpp"
+#include "actors/raft/raft.hpp"
+#include "actors/raft/wal.hpp"
+#include "actors/repl/repl.hpp"
+#include "actors/routing/bridge.hpp"
+#include "actors/routing/router.hpp"
+#include "actors/watchdog.hpp"
+#include "apps/node/core_config.hpp"
+#include "apps/node/duplicate_check.hpp"
+#include "apps/node/member_search.hpp"
+#include "apps/node/node_backups.hpp"
+#include "apps/node/node_disk.hpp"
+#include "apps/node/node_http.hpp"
+#include "apps/node/node_images.hpp"
+#include "apps/node/node_metrics.hpp"
+#include "apps/node/node_network.hpp"
+#include "apps/node/node_process.hpp"
+#include "apps/node/node_ready.hpp"
+#include "apps/node/node_registration.hpp"
+#include "apps/node/node_stop.hpp"
+#include "apps/node/node_tls.hpp"
+#include "apps/node/node_vms.hpp"
+#include "apps/node/replacement_check.hpp"
+#include "apps/version.hpp"
+#include "messages/byte_limits.hpp"
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "metrics/exposer.hpp"
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/descriptors.hpp"
+#include "runtime/base/os/heap.hpp"
+#include "runtime/base/os/service_manager.hpp"
+#include "runtime/base/os/stop_signals.hpp"
+#include "runtime/cli/shell/shell.hpp"
+#include "runtime/disks/io/receiver.hpp"
+#include "runtime/guard/process/cgroup.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/transport/transport.hpp"
+#include "runtime/state/rules/cluster/recovery.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/migration/memory_channel.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using namespace std::chrono_literals;
+constexpr std::uint64_t ms_ns = 1'000'000;
+constexpr std::uint64_t s_ns = 1000 * ms_ns;
+constexpr std::uint64_t hung_after_ns = 10 * s_ns;
+
+/// Members in the order of the documentation; text that is not UTF-8 (a path) is no reason to fail.
+void print_event(const nlohmann::ordered_json& event) {
+  const auto line =
+      event.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
+  // One write: lines of two threads never mix.
+  (void)!::write(STDOUT_FILENO, line.data(), line.size());
+}
+
+/// The end of a node that must not go on. What was acknowledged is durable already.
+[[noreturn]] void fatal(int code, const std::string& why) {
+  spdlog::critical("{}", why);
+  print_event({{"event", "fatal"}, {"code", code}, {"error", why}});
+  const bool is_removed = code == static_cast<int>(exit_code::removed);
+  if (is_removed) leave_network();
+  // This data directory gets no lease again: its VMs would stay frozen for ever.
+  if (is_removed || code == static_cast<int>(exit_code::foreign_data)) abandon_vms();
+  _exit(code);
+}
+
+start_result<net::address> to_address(const endpoint& e) {
+  auto parsed = net::address::parse(to_string(e));
+  if (parsed) return *parsed;
+  return tl::unexpected(
+      start_error{static_cast<int>(exit_code::configuration), parsed.error().message});
+}
+
+/// CAF as it measured best (tests/bench/README.md): stealing burns processor time when idle, a core
+/// is left to the I/O loop, and without a limit per turn a flooded actor keeps its worker.
+class system_config : public caf::actor_system_config {
+ public:
+  system_config() {
+    const auto cores = std::max(2U, std::thread::hardware_concurrency());
+    set("scheduler.policy", caf::atom("sharing"));
+    set("scheduler.max-threads", std::size_t{cores - 1});
+    set("scheduler.max-throughput", std::size_t{64});
+    set("logger.verbosity", caf::atom("quiet"));
+  }
+};
+
+class node {
+ public:
+  node(const node_config& config, stop_signals& signals, network_space space)
+      : config_(config), signals_(signals), space_(std::move(space)) {}
+
+  int run();
+
+ private:
+  start_result<void> load_certificates();
+  start_result<void> open();
+  start_result<void> open_lease();
+  start_result<void> join_if_needed();
+  start_result<void> start_vms();
+  start_result<void> start_metrics();
+  start_result<void> listen_for_http();
+  void spawn();
+  void await_former_members() const;
+  void start_timers();
+  void start_pulses();
+  void announce();
+  int wait_for_stop();
+  void stop();
+  [[nodiscard]] metrics::readiness liveness() const;
+
+  const node_config& config_;
+  stop_signals& signals_;
+  const network_space space_;
+  tls_ptr tls_;  // null: without TLS
+  node_disk disk_;
+  std::string advertise_;
+  net::address bound_;
+  std::chrono::steady_clock::time_point listens_since_;
+  const std::uint64_t descriptors_ = descriptor_limit();  // before it is raised
+
+  // Construction order is destruction order reversed: what actors refer to goes last.
+  metrics::registry registry_{version};
+  std::unique_ptr<published> flags_;
+  actors::shared_facts facts_;
+  actors::links links_;
+  routing::buffer_pool pool_;
+  std::unique_ptr<routing::inbound_budget> inbound_;
+  http_ptr http_;  // null: there is none
+  std::unique_ptr<net::loop> loop_;
+  std::unique_ptr<net::loop> wal_loop_;  // its thread may block in the disk
+  /// When a part last came round; 0: not started.
+  struct pulse {
+    const char* part;
+    std::atomic<std::uint64_t> last_ns{0};
+  };
+  pulse main_pulse_{"main loop"};  // router, raft, node-state, cache
+  pulse log_pulse_{"log's loop"};
+  pulse planner_pulse_{"planner actor"};
+  pulse vm_pulse_{"vm actor"};
+  const std::array<pulse*, 4> pulses_{&main_pulse_, &log_pulse_, &planner_pulse_, &vm_pulse_};
+  disks::receiver receiver_{
+      disks::receiver::settings{.data_dir = config_.data_dir,
+                                .note = [](const std::string& line) { spdlog::info("{}", line); }}};
+  actors::bridge bridge_{links_,
+                         [this](node_id from, net::channel what, auto stream) {
+                           // Nobody else has disks or memory to send; dropped, it is closed.
+                           if (!io_->is_member(from)) return;
+                           if (what == net::channel::disk)
+                             return receiver_.serve(from, std::move(stream));
+                           memory_->serve(from, std::move(stream));
+                         },
+                         [](const std::string& why) {
+                           // Its VMs run until its lease ends, which nobody renews.
+                           fatal(static_cast<int>(exit_code::foreign_data), why);
+                         },
+                         [this](node_id writer) {
+                           receiver_.end_those_of(writer);
+                           memory_->end_those_of(writer);
+                         }};
+  std::unique_ptr<net::transport> io_;
+  std::vector<metrics::registry::binding> bindings_;
+  figures::recorder recorder_{config_.data_dir};
+  std::unique_ptr<metrics::exposer> exposer_;
+  node_network network_;
+  std::unique_ptr<disks::resting_copies> resting_;
+  std::unique_ptr<vm::memory_channel> memory_;
+  std::unique_ptr<vm::supervisor> supervisor_;
+  std::unique_ptr<images::stock> images_;  // makes disks for the supervisor
+  std::unique_ptr<backups::service> backups_;
+  const std::string lease_path_ = config_.data_dir + "/lease";
+  std::optional<vm::lease_page> lease_;
+  system_config caf_config_;
+  std::unique_ptr<caf::actor_system> system_;
+  std::unique_ptr<actors::host> router_host_;
+  std::unique_ptr<actors::host> raft_host_;
+  std::unique_ptr<actors::host> state_host_;
+  std::unique_ptr<actors::host> cache_host_;
+  std::unique_ptr<actors::host> wal_host_;
+  actors::repl_actor repl_;
+  std::unique_ptr<succession_watch> succession_;
+  std::unique_ptr<member_search> search_;
+  std::thread loop_thread_;
+  std::thread wal_thread_;
+};
+
+start_result<void> node::load_certificates() {
+  auto loaded = load_certificate(config_);
+  if (!loaded) return tl::unexpected(loaded.error());
+  tls_ = std::move(*loaded);
+  if (!tls_) return {};
+  facts_.certificate_ends = tls_->not_after();
+  facts_.tls = tls_;
+  return {};
+}
+
+start_result<void> node::open() {
+  auto disk = open_disk(config_);
+  if (!disk) return tl::unexpected(disk.error());
+  disk_ = std::move(*disk);
+  const auto bind = to_address(config_.bind);
+  if (!bind) return tl::unexpected(bind.error());
+  inbound_ = std::make_unique<routing::inbound_budget>(config_.memory_cap_bytes / 2);
+  loop_ = std::make_unique<net::loop>();
+  wal_loop_ = std::make_unique<net::loop>();
+  io_ = std::make_unique<net::transport>(
+      *loop_, pool_, bridge_,
+      net::transport_config{.self = config_.id,
+                            .cluster = disk_.cluster,
+                            .bind = *bind,
+                            .advertise = config_.advertise ? to_string(*config_.advertise) : "",
+                            .version = version,
+                            .level = disk_.machine.inventory()->level,
+                            .ended = state::ended_clusters(*disk_.machine.inventory()),
+                            .seed = seed_of(config_),
+                            .frame_max_bytes = config_.max_frame_bytes,
+                            .send_total_max_bytes = config_.memory_cap_bytes / 2,
+                            .answers_max_bytes = config_.memory_cap_bytes / 8,
+                            .clients_max = clients_allowed(),
+                            .inbound = inbound_.get(),
+                            .tls = tls_});
+  if (auto ok = check_own_place(config_, disk_, tls_); !ok) return ok;
+  auto bound = io_->listen();
+  if (!bound)
+    return tl::unexpected(start_error{static_cast<int>(exit_code::bind), bound.error().message});
+  bound_ = *bound;
+  listens_since_ = std::chrono::steady_clock::now();
+  advertise_ = config_.advertise ? to_string(*config_.advertise) : bound_.to_string();
+  if (const auto told = net::address::parse(advertise_); !told || !net::can_be_dialled(*told))
+    return tl::unexpected(
+        start_error{static_cast<int>(exit_code::configuration), not_dialled(advertise_)});
+  for (const auto& [id, where] : config_.dial) {
+    const auto dialled = to_address(where);
+    if (!dialled) return tl::unexpected(dialled.error());
+    io_->set_dial_override(id, *dialled);
+  }
+  return {};
+}
+
+start_result<void> node::open_lease() {
+  auto lease = vm::lease_page::open(lease_path_);
+  if (!lease)
+    return tl::unexpected(
+        start_error{static_cast<int>(exit_code::no_space), lease.error().message});
+  lease_.emplace(std::move(*lease));
+  lease_is_at(lease_path_);
+  return {};
+}
+
+start_result<void> node::join_if_needed() {
+  auto peers = load_peers(config_.data_dir);
+  if (disk_.cluster.value() == 0) {
+    auto ticket = ask_to_join(config_, tls_, advertise_, lease_->disk());
+    if (!ticket) return tl::unexpected(ticket.error());
+    if (ticket->was_member) {
+      if (auto started = start_over(disk_, ticket->term); !started)
+        return tl::unexpected(started.error());
+    }
+    if (auto ok = tls_ ? save_keys(config_.data_dir, *ticket) : start_result<void>{}; !ok)
+      return ok;
+    if (auto r = disk_.store->set_cluster(ticket->cluster); !r)
+      return tl::unexpected(start_error{storage::exit_code(r.error().code), r.error().message});
+    disk_.cluster = ticket->cluster;
+    peers = std::move(ticket->members);
+    save_peers(config_.data_dir, peers);
+    flags_->set_cluster(disk_.cluster);
+    spdlog::info("admitted to cluster {:016x}", disk_.cluster.value());
+  } else {
+    if (auto ok = check_is_alone(config_, disk_, peers, advertise_, tls_); !ok) return ok;
+    if (!config_.join.empty())
+      if (auto ok = check_join(config_, tls_, disk_.cluster); !ok) return ok;
+  }
+  save_peers(config_.data_dir, {{config_.id, advertise_}}, true);
+  io_->set_cluster(disk_.cluster);
+  for (const auto& p : peers)
+    if (const auto where = net::address::parse(p.address); where && p.id != config_.id)
+      io_->set_peer(p.id, *where);
+  return {};
+}
+
+start_result<void> node::start_vms() {
+  if (auto made = disk_.files->make_dir(config_.data_dir + "/vms"); !made)
+    return tl::unexpected(start_error{storage::exit_code(made.error().code), made.error().message});
+  auto options = vm_options(config_, links_);
+  options.open_files = descriptors_;
+  const auto http_port = http_ ? http_->address().port() : std::uint16_t{0};
+  network_ =
+      open_network(config_, advertise_, {bound_.port(), config_.metrics.port, http_port}, space_);
+  facts_.recorder = options.recorder = &recorder_;
+  recorder_.start();
+  options.link_mtu = network_.link_mtu;
+  options.has_ipv6 = network_.has_ipv6;
+  options.has_nat = network_.has_nat;
+  options.devices = config_.devices;
+  options.network_space = network_.space;
+  resting_ = std::make_unique<disks::resting_copies>(disks::resting_copies::settings{
+      .data_dir = config_.data_dir,
+      .self = config_.id,
+      .tls = tls_,
+      .done = [this](const auto& what) { caf::anon_send(links_.vm, actors::disk_copied{what}); },
+      .unfit =
+          [this](const auto& what) {
+            caf::anon_send(links_.vm, actors::disk_copied{what, true});
+          },
+      .note = [](const std::string& line) { spdlog::info("{}", line); }});
+  facts_.resting = resting_.get();
+  memory_ = std::make_unique<vm::memory_channel>(vm::memory_channel::settings{
+      config_.id, tls_, [this](auto asked) { supervisor_->take_question(std::move(asked)); }});
+  options.memory = memory_.get();
+  options.claim_disk = [this](const std::string& disk) {
+    resting_->release(disk);
+    return receiver_.release(disk);
+  };
+  options.make_disks = [this](auto disks, auto tell) {
+    images_->make_disks(std::move(disks), std::move(tell));
+  };
+  const auto snapshot = [this](auto order) { supervisor_->take_snapshot(std::move(order)); };
+  const auto targets = [this] { return backups_->targets(); };
+  images_ = make_stock(config_, tls_, links_, snapshot, targets, options.on_log);
+  facts_.tasks = &images_->tasks();
+  backups_ = make_backup_service(config_, links_, facts_, *images_, options.on_log);
+  facts_.backup_service = backups_.get();
+  supervisor_ = std::make_unique<vm::supervisor>(std::move(options));
+  return {};
+}
+
+/// The lack of a quorum stops none of these.
+metrics::readiness node::liveness() const {
+  metrics::readiness r;
+  const auto now = net::monotonic_ns();
+  for (const auto* p : pulses_) {
+    const auto last = p->last_ns.load(std::memory_order_relaxed);
+    if (last == 0 || now <= last + hung_after_ns) continue;
+    r.reasons.push_back(
+        fmt::format("the {} has been stuck for {} s", p->part, (now - last) / s_ns));
+    if (p == &main_pulse_) break;  // it is what asks the others
+  }
+  return r;
+}
+
+start_result<void> node::start_metrics() {
+  auto page = published::create(config_.data_dir + "/status", config_.id, disk_.cluster);
+  if (!page)
+    return tl::unexpected(start_error{static_cast<int>(exit_code::no_space), page.error().message});
+  flags_ = std::move(*page);
+  facts_.self = config_.id;
+  facts_.witness = disk_.witness;
+  facts_.data_dir = config_.data_dir;
+  facts_.copy_patience_ms = static_cast<std::int64_t>(config_.copies_after_ms);
+  facts_.flags = flags_.get();
+  facts_.registry = &registry_;
+  bindings_.push_back(registry_.bind<metrics::metric::net_tls_expires>(
+      [this] { return tls_ ? static_cast<double>(tls_->not_after()) : 0.0; }));
+  for (auto& b : bind_disk(registry_, config_.data_dir)) bindings_.push_back(std::move(b));
+  const auto as_double = [](std::uint64_t n) { return static_cast<double>(n); };
+  bindings_.push_back(registry_.bind<metrics::metric::status_writes>(
+      [this, as_double] { return as_double(flags_->writes()); }));
+  bindings_.push_back(registry_.bind<metrics::metric::status_rereads>(
+      [this, as_double] { return as_double(flags_->rereads()); }));
+  registry_.gauge<metrics::metric::wal_truncated>().set(disk_.truncated_bytes);
+  auto started = metrics::exposer::start(
+      to_string(config_.metrics),
+      {.live = [this] { return liveness(); },
+       .metrics = [this] { return registry_.text(); },
+       .ready = [this] { return readiness_of(facts_, config_); },
+       .vms = [this] { return vm_page(config_, recorder_, facts_.backup_news.load().get()); }});
+  if (!started)
+    return tl::unexpected(start_error{static_cast<int>(exit_code::bind), started.error().message});
+  exposer_ = std::move(*started);
+  return {};
+}
+
+start_result<void> node::listen_for_http() {
+  auto opened = open_http(
+      config_, tls_, [this] { return flags_->leader(); }, *loop_, *io_);
+  if (!opened) return tl::unexpected(opened.error());
+  http_ = std::move(*opened);
+  for (auto& b : bind_http(registry_, http_.get())) bindings_.push_back(std::move(b));
+  return {};
+}
+
+void node::spawn() {
+  facts_.cluster = disk_.cluster;
+  facts_.version = version;
+  facts_.level = disk_.machine.inventory()->level;
+  facts_.fatal = fatal;
+  facts_.network = network_.host.get();
+  system_ = std::make_unique<caf::actor_system>(caf_config_);
+  auto& sys = *system_;
+  router_host_ = std::make_unique<actors::host>(sys, *loop_);
+  raft_host_ = std::make_unique<actors::host>(sys, *loop_);
+  state_host_ = std::make_unique<actors::host>(sys, *loop_);
+  cache_host_ = std::make_unique<actors::host>(sys, *loop_);
+  wal_host_ = std::make_unique<actors::host>(sys, *wal_loop_);
+  const auto applied = disk_.machine.applied_index();
+  links_.router = actors::spawn_hosted<actors::router>(
+      sys, *router_host_, links_, facts_, loop_.get(), io_.get(),
+      [this](const auto& members) { save_peers(config_.data_dir, members, disk_.witness); },
+      inbound_.get());
+  links_.raft = actors::spawn_hosted<actors::raft_driver>(
+      sys, *raft_host_, links_, facts_, loop_.get(),
+      actors::raft_options{.tick_ns = config_.tick_ms * ms_ns,
+                           .snapshot_entries = config_.snapshot_entries,
+                           .snapshot_rate = config_.snapshot_rate,
+                           .incoming = std::exchange(disk_.incoming, std::nullopt),
+                           .advertise = advertise_,
+                           .snapshot_dir = config_.data_dir + "/snap",
+                           .adaptive_window = config_.adaptive_window,
+                           .fatal = fatal,
+                           .pool = &pool_},
+      core_config(config_, disk_), disk_.raft, applied);
+  links_.wal = actors::spawn_hosted<actors::wal>(sys, *wal_host_, links_, facts_,
+                                                 std::move(disk_.store), fatal);
+  links_.cache = actors::spawn_hosted<actors::cache>(sys, *cache_host_, links_, facts_);
+  links_.planner = sys.spawn<actors::planner>(links_, facts_);
+  auto self = describe_node(config_, advertise_, lease_->disk(), network_);
+  succession_ = std::make_unique<succession_watch>(
+      facts_, self->disk(), advertise_, config_.name, tls_,
+      [](const auto& why) { fatal(static_cast<int>(exit_code::removed), why); });
+  links_.vm = sys.spawn<actors::vm_manager>(links_, facts_, *supervisor_, std::move(*lease_));
+  links_.images = sys.spawn<actors::image_manager, caf::detached>(links_, facts_, *images_);
+  links_.hosts = config_.tls.of_cluster
+                     ? sys.spawn<actors::host_keeper, caf::detached>(links_, facts_)
+                     : sys.spawn<actors::host_keeper>(links_, facts_);
+  links_.state = actors::spawn_hosted<actors::node_state>(
+      sys, *state_host_, links_, facts_, std::move(disk_.machine), std::move(self), loop_.get(),
+      [io = io_.get()](const actors::asker& who) {
+        if (who.peer) return io->takes_answers(who.peer);
+        // For who is gone nothing waits: the router drops the answer.
+        return io->takes_answers(who.connection) || !io->info(who.connection);
+      },
+      [io = io_.get()](const state::inventory& now) { io->set_ended(state::ended_clusters(now)); });
+  disk_.raft.entries.clear();
+  disk_.raft.snapshot.reset();
+}
+
+/// A node that makes a cluster may have had one before, on a disk that is not mounted. The members
+/// of that one dial it again and again, and it is to hear them before it serves a client: until the
+/// loop runs, all connections wait in the kernel.
+void node::await_former_members() const {
+  const bool is_new = config_.bootstrap && disk_.last_index == log_index{1};
+  const std::chrono::milliseconds between_dials{net::transport_config{}.backoff_max_ms};
+  if (is_new && config_.bind.port != 0)
+    std::this_thread::sleep_until(listens_since_ + between_dials + 250ms);
+}
+
+void node::start_timers() {
+  loop_->every(config_.tick_ms * ms_ns, [this] {
+    keep_heap_in_order();  // of the thread that applies, also while there is nothing to apply
+    actors::post<caf::message_priority::high>(links_.raft, actors::tick_atom::value);
+  });
+  loop_->every(actors::router::tick_ns,
+               [this] { caf::anon_send(links_.router, actors::tick_atom::value); });
+  loop_->every(250 * ms_ns, [this] {
+    caf::anon_send(links_.state, actors::tick_atom::value);
+    caf::anon_send(links_.vm, actors::tick_atom::value);
+    caf::anon_send(links_.images, actors::tick_atom::value);
+    if (config_.tls.of_cluster) caf::anon_send(links_.hosts, actors::tick_atom::value);
+  });
+}
+
+void node::start_pulses() {
+  for (auto* p : pulses_) actors::beat({&p->last_ns});
+  const auto ask = [](const auto& actor, pulse& p) {
+    caf::anon_send<caf::message_priority::high>(actor, actors::heartbeat{&p.last_ns});
+  };
+  loop_->every(s_ns, [this, ask] {
+    actors::beat({&main_pulse_.last_ns});
+    if (tls_) facts_.certificate_ends = tls_->not_after();  // a new one may have taken its place
+    ask(links_.planner, planner_pulse_);
+    ask(links_.vm, vm_pulse_);
+  });
+  wal_loop_->every(s_ns, [this] { actors::beat({&log_pulse_.last_ns}); });
+}
+
+void node::announce() {
+  print_event({{"event", "ready"},
+               {"id", config_.id.value()},
+               {"pid", getpid()},
+               {"bind", bound_.to_string()},
+               {"metrics", exposer_->address()},
+               {"http", url_of(http_.get(), config_)},
+               {"last_index", disk_.last_index.value()},
+               {"term", std::max(disk_.raft.hard.term, disk_.last_term).value()},
+               {"wal_truncated_bytes", disk_.truncated_bytes},
+               {"recovering", disk_.repair != 0},
+               {"fault_points", fault::compiled_in},
+               {"version", version}});
+  tell_service_manager("READY=1\nSTATUS=node " + to_string(config_.id) + " on " +
+                       bound_.to_string());
+}
+
+int node::wait_for_stop() {
+  if (config_.repl) {
+    repl_ = system_->spawn<actors::repl_shell>(links_);
+    shell::mailbox_port port{[this](const repl::request& r, shell::mailbox_port::answer_fn done) {
+      caf::anon_send(repl_, actors::repl_request{r, std::move(done)});
+    }};
+    shell::shell_options options;
+    options.script_answers_json = true;  // a node's stdout carries JSON lines, but for a person
+    options.stop_fd = signals_.fd();     // a signal ends the shell, too
+    const int code = shell::run_shell(port, options);
+    if (signals_.told()) return 0;
+    signals_.tell();
+    return code;
+  }
+  signals_.wait();
+  spdlog::info("stopping");
+  return 0;
+}
+
+std::thread run_loop(net::loop& loop, const char* name) {
+  return std::thread([&loop, name] {
+    prctl(PR_SET_NAME, name);
+    prctl(PR_SET_TIMERSLACK, 1);
+    loop.run();
+  });
+}
+
+void node::stop() {
+  leave_vms({facts_, links_, *supervisor_, signals_, config_.data_dir});
+  caf::anon_send(links_.router, actors::stop_atom::value);
+  caf::anon_send(links_.raft, actors::stop_atom::value);
+  succession_.reset();
+  search_.reset();
+  const auto& unanswered = inbound_->bytes(routing::inbound_use::requests);
+  const auto has_duties = [&] {
+    return (flags_->is_leader() && flags_->cluster_size() > 1) || unanswered.get() > 0;
+  };
+  for (int i = 0; i < 100 && has_duties(); ++i) std::this_thread::sleep_for(10ms);
+  if (http_) http_->stop();
+  backups_->stop();
+  supervisor_->stop();
+  memory_->stop();
+  resting_->stop();
+  images_->stop();
+  loop_->post([this] { io_->shutdown(500, [this] { loop_->stop(); }); });
+  loop_thread_.join();
+  facts_.process_ends.store(true, std::memory_order_relaxed);
+  // Hosted actors end on the loop: it runs until their last message was handled.
+  const auto end = [](const auto& actor) {
+    if (actor)
+      caf::anon_send<caf::message_priority::high>(
+          caf::actor_cast<caf::actor>(actor),
+          caf::exit_msg{actor->address(), caf::exit_reason::user_shutdown});
+  };
+  end(repl_);
+  end(links_.vm);
+  end(links_.images);
+  end(links_.hosts);
+  end(links_.cache);
+  end(links_.planner);
+  end(links_.state);
+  end(links_.raft);
+  end(links_.router);
+  end(links_.wal);
+  while (system_->registry().running() > 0) {
+    loop_->stop();
+    loop_->run();
+    std::this_thread::sleep_for(1ms);
+  }
+  wal_loop_->stop();
+  wal_thread_.join();
+  repl_ = nullptr;
+  links_ = {};
+  system_->await_all_actors_done();
+}
+
+int node::run() {
+  prctl(PR_SET_TIMERSLACK, 1);
+  signal(SIGPIPE, SIG_IGN);
+  if (fault::compiled_in) {
+    if (auto armed = fault::arm_from_environment(config_.seed); !armed) {
+      print_event({{"event", "fatal"}, {"code", 3}, {"error", armed.error()}});
+      return static_cast<int>(exit_code::configuration);
+    }
+  }
+  // Trying the accelerator takes a while: meanwhile the disk is read and the cluster joined.
+  auto qemu = std::async(std::launch::async, [] { (void)vm::detect_qemu(); });
+  // Joined last: whoever becomes a member is one for the others, also where its own start fails.
+  for (auto step : {&node::load_certificates, &node::open, &node::open_lease, &node::start_metrics,
+                    &node::listen_for_http, &node::start_vms, &node::join_if_needed}) {
+    if (auto done = (this->*step)(); !done) {
+      qemu.wait();
+      spdlog::error("{}", done.error().message);
+      if (done.error().code >= 3)
+        print_event(
+            {{"event", "fatal"}, {"code", done.error().code}, {"error", done.error().message}});
+      return done.error().code;
+    }
+  }
+  qemu.wait();
+  for (auto& b : bind_io(registry_, *io_, pool_, *inbound_)) bindings_.push_back(std::move(b));
+  spawn();
+  auto started = images_->start(disk_.cluster);
+  if (started) started = supervisor_->start(disk_.cluster);
+  if (!started) {
+    print_event({{"event", "fatal"}, {"code", 11}, {"error", started.error().message}});
+    _exit(static_cast<int>(exit_code::no_space));
+  }
+  backups_->start(disk_.cluster.value());
+  await_former_members();
+  start_timers();
+  start_pulses();
+  loop_thread_ = run_loop(*loop_, "blixard-io");
+  wal_thread_ = run_loop(*wal_loop_, "blixard-wal");
+  if (http_) http_->start();
+  search_ =
+      std::make_unique<member_search>(facts_, config_.join, asks_as{disk_.cluster, tls_},
+                                      [this](node_id id, const net::address& where) {
+                                        loop_->post([this, id, where] { io_->hear_of(id, where); });
+                                      });
+  signals_.serving();
+  wait_until_ready(facts_, signals_, [this] {
+    caf::anon_send(links_.state, actors::tick_atom::value);
+    caf::anon_send(links_.vm, actors::tick_atom::value);
+  });
+  wait_for_authority(facts_, signals_,
+                     [this] { caf::anon_send(links_.hosts, actors::tick_atom::value); });
+  announce();
+  const auto code = wait_for_stop();
+  tell_service_manager("STOPPING=1");
+  stop();
+  return code;
+}
+
+}  // namespace
+
+int run_node(const node_config& config) {
+  return_large_memory();
+  start_logging(config.log_level);
+  set_check_handler([](const std::string& what) {
+    fatal(static_cast<int>(exit_code::invariant), "an invariant is broken: " + what);
+  });
+  std::set_terminate([] {  // a thread, or a callback of a loop, that threw
+    fatal(static_cast<int>(exit_code::invariant),
+          "an exception was not caught: " + actors::text_of(std::current_exception()));
+  });
+  const vm::vm_controllers controllers;  // forks: before there are threads
+  if (!controllers.group().empty()) {
+    spdlog::info("VMs are limited by control groups: {} has the controllers", controllers.group());
+    vm::restore_vm_limits(config.data_dir);
+  }
+  auto space = enter_network_space(config);
+  if (const auto clock = vm::clock_that_may_stop(); !clock.empty())
+    spdlog::warn(
+        "this host is a virtual machine ({}): do not pause it, and do not take snapshots that "
+        "pause it. Its clock would stop, and VMs would keep running here after other nodes have "
+        "taken them over",
+        clock);
+  stop_signals signals(
+      stop_max, [](const char* why) { spdlog::info("{}", why); }, config.repl);
+  const auto n = std::make_unique<node>(config, signals, std::move(space));
+  return n->run();
+}
+
+}  // namespace blixard::apps

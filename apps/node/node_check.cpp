@@ -1,0 +1,200 @@
+#include "apps/node/node_check.hpp"
+
+#include <fmt/format.h>
+#include <netdb.h>
+#include <unistd.h>
+
+#include <array>
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <sstream>
+
+#include "apps/node/node_http.hpp"
+#include "apps/node/node_tls.hpp"
+#include "runtime/base/os/status_page.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/consensus/storage/data_dir.hpp"
+#include "runtime/consensus/storage/error.hpp"
+#include "runtime/consensus/storage/file_system.hpp"
+#include "runtime/net/io/address.hpp"
+#include "runtime/net/io/socket.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr std::size_t written_bytes = 64 * limits::KiB;  // as much as a start needs, and more
+
+tl::unexpected<start_error> refused(exit_code code, std::string why) {
+  return tl::unexpected(start_error{static_cast<int>(code), std::move(why)});
+}
+
+/// The process that runs with this data directory; 0: none does.
+pid_t running_node(const std::string& data_dir) {
+  const auto page = published_reader::open(data_dir + "/status");
+  return page && page->is_writer_alive() ? static_cast<pid_t>(page->pid()) : 0;
+}
+
+// ---------------------------------------------------------------- ports
+
+/// An address as /proc/net/tcp has it: words of the host's byte order in hexadecimal digits.
+std::string proc_text(const net::address& a) {
+  const std::size_t size = a.kind() == net::address::family::v6 ? 16 : 4;
+  std::string out;
+  for (std::size_t word = 0; word < size; word += 4)
+    for (std::size_t i = 4; i > 0; --i) out += fmt::format("{:02X}", a.bytes()[word + i - 1]);
+  return out;
+}
+
+bool is_any(const std::string& host) { return host.find_first_not_of('0') == std::string::npos; }
+
+/// Sockets that stand in the way of whoever wants to listen there, by inode.
+std::set<std::string> listeners_at(const net::address& where) {
+  constexpr std::string_view listens = "0A";
+  const auto own = proc_text(where);
+  std::set<std::string> out;
+  for (const char* table : {"/proc/net/tcp", "/proc/net/tcp6"}) {
+    std::ifstream in{table};
+    std::string line;
+    std::getline(in, line);  // titles
+    while (std::getline(in, line)) {
+      std::istringstream fields{line};
+      std::array<std::string, 10> field;
+      for (auto& one : field) fields >> one;
+      const auto colon = field[1].find(':');
+      const auto host = field[1].substr(0, colon);
+      const bool is_port = field[1].substr(colon + 1) == fmt::format("{:04X}", where.port());
+      if (field[3] == listens && is_port && (host == own || is_any(host) || is_any(own)))
+        out.insert("socket:[" + field[9] + "]");
+    }
+  }
+  return out;
+}
+
+/// Whether the process has all of these open. Of one with more rights than this one nobody tells,
+/// or only how many files it has: then they are taken for its own.
+bool holds(pid_t pid, std::set<std::string> sockets) {
+  std::error_code listing;
+  std::filesystem::directory_iterator at{"/proc/" + std::to_string(pid) + "/fd", listing};
+  bool is_hidden = static_cast<bool>(listing);
+  while (!listing && at != std::filesystem::directory_iterator{}) {
+    std::error_code reading;  // or it was closed meanwhile
+    sockets.erase(std::filesystem::read_symlink(at->path(), reading).string());
+    is_hidden = is_hidden || reading == std::errc::permission_denied;
+    at.increment(listing);
+  }
+  return is_hidden || sockets.empty();
+}
+
+start_result<void> check_port(const net::address& where, pid_t node) {
+  const auto taken = net::listen_on(where);
+  if (taken) return {};
+  const auto in_the_way = listeners_at(where);
+  if (node != 0 && !in_the_way.empty() && holds(node, in_the_way)) return {};
+  return refused(exit_code::bind, taken.error().message);
+}
+
+/// Whether one who listens at the first keeps another from listening at the second.
+bool overlap(const net::address& a, const net::address& b) {
+  if (a.port() == 0 || a.port() != b.port() || a.kind() != b.kind()) return false;
+  return proc_text(a) == proc_text(b) || is_any(proc_text(a)) || is_any(proc_text(b));
+}
+
+/// The address of metrics is the only one that may have a host's name.
+endpoint resolved(endpoint e) {
+  if (net::address::parse(to_string(e))) return e;
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  if (::getaddrinfo(e.host.c_str(), nullptr, &hints, &found) != 0) return e;
+  std::array<char, NI_MAXHOST> host{};
+  if (::getnameinfo(found->ai_addr, found->ai_addrlen, host.data(), host.size(), nullptr, 0,
+                    NI_NUMERICHOST) == 0)
+    e.host = host.data();
+  ::freeaddrinfo(found);
+  return e;
+}
+
+start_result<void> check_ports(const node_config& config) {
+  const auto node = running_node(config.data_dir);
+  const auto bind = net::address::parse(to_string(config.bind));
+  if (!bind) return refused(exit_code::configuration, bind.error().message);
+  if (auto ok = check_port(*bind, node); !ok) return ok;
+  const auto metrics = net::address::parse(to_string(resolved(config.metrics)));
+  if (!metrics) return refused(exit_code::bind, "metrics: cannot resolve " + config.metrics.host);
+  if (overlap(*bind, *metrics))
+    return refused(exit_code::bind, "metrics: " + metrics->to_string() +
+                                        " is also used by bind. Each needs its own port");
+  if (auto ok = check_port(*metrics, node); !ok) return ok;
+  if (auto ok = check_http(config); !ok || !config.http.is_chosen || !config.http.address)
+    return ok;
+  const auto http = net::address::parse(to_string(*config.http.address)).value();
+  if (overlap(http, *bind) || overlap(http, *metrics))
+    return refused(
+        exit_code::bind,
+        "http: " + http.to_string() + " is also used by bind or metrics. Each needs its own port");
+  return check_port(http, node);
+}
+
+start_result<void> check_dialled(const node_config& config) {
+  for (const auto& [id, where] : config.dial)
+    if (const auto parsed = net::address::parse(to_string(where)); !parsed)
+      return refused(exit_code::configuration, "dial: " + parsed.error().message);
+  return {};
+}
+
+start_result<void> check_advertised(const node_config& config) {
+  if (!config.advertise) return {};
+  const auto told = net::address::parse(to_string(*config.advertise));
+  if (told && net::can_be_dialled(*told)) return {};
+  return refused(exit_code::configuration, not_dialled(to_string(*config.advertise)));
+}
+
+// ---------------------------------------------------------------- data directory
+
+/// It, or the folder in which it would be made.
+std::string existing_part(std::string path) {
+  std::error_code ignored;
+  while (!path.empty() && path != "/" && !std::filesystem::exists(path, ignored))
+    path = std::filesystem::path(path).parent_path().string();
+  return path.empty() ? "." : path;
+}
+
+/// Returns whose data it holds; 0: no cluster's yet.
+start_result<cluster_id> check_data(const node_config& config) {
+  storage::posix_file_system files;
+  const auto owner = storage::owner_for(files, config.data_dir, config.id);
+  if (!owner)
+    return tl::unexpected(
+        start_error{storage::exit_code(owner.error().code), owner.error().message});
+  const bool has_cluster = owner->has_value() && (*owner)->cluster.value() != 0;
+  if (!has_cluster && !config.bootstrap && config.join.empty())
+    return refused(exit_code::configuration, no_cluster_yet(config));
+  if (has_cluster)
+    if (auto ok = check_witness(config); !ok) return tl::unexpected(ok.error());
+  const auto trial = existing_part(config.data_dir) + "/.blixard-check";
+  const auto written = write_file(trial, std::string(written_bytes, '\n'), true);
+  ::unlink((trial + ".tmp").c_str());
+  ::unlink(trial.c_str());
+  if (written) return has_cluster ? (*owner)->cluster : cluster_id{};
+  const bool is_full = written.error().code == errc::disk_full;
+  return refused(is_full ? exit_code::no_space : exit_code::write_failed, written.error().message);
+}
+
+}  // namespace
+
+start_result<void> check_start(const node_config& config) {
+  const bool signs = signs_certificate(config);  // then it has none yet to ask others with
+  const auto tls = signs ? tls_ptr{} : read_certificate(config);
+  if (!tls) return tl::unexpected(tls.error());
+  const auto cluster = check_data(config);
+  if (!cluster) return tl::unexpected(cluster.error());
+  for (const auto check : {check_ports, check_advertised, check_dialled})
+    if (auto ok = check(config); !ok) return ok;
+  if (signs) return {};
+  if (*cluster && !config.join.empty())
+    if (auto ok = check_join(config, *tls, *cluster); !ok) return ok;
+  return check_certificate(config, *tls);
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,32 @@
+#include "apps/node/node_images.hpp"
+
+#include <caf/send.hpp>
+#include <filesystem>
+#include <utility>
+
+#include "actors/host/images.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::apps {
+
+std::unique_ptr<images::stock> make_stock(
+    const node_config& config, const tls_ptr& tls, const actors::links& to,
+    images::snapshot_fn snapshot, images::targets_fn targets,
+    std::function<void(const char* level, const std::string& line)> log) {
+  const auto propose = [&to](pb::Command c, std::function<void(const pb::Answer&)> done) {
+    caf::anon_send(
+        to.images,
+        actors::image_command{std::make_shared<const pb::Command>(std::move(c)), std::move(done)});
+  };
+  return std::make_unique<images::stock>(images::stock::settings{
+      .data_dir = std::filesystem::absolute(config.data_dir).lexically_normal().string(),
+      .self = config.id,
+      .tls = tls,
+      .propose = propose,
+      .look_up = [&to](const pb::Query& q, auto done) { actors::look_up(to, q, std::move(done)); },
+      .snapshot = std::move(snapshot),
+      .log = std::move(log),
+      .targets = std::move(targets)});
+}
+
+}  // namespace blixard::apps

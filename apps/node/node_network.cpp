@@ -1,0 +1,271 @@
+#include "apps/node/node_network.hpp"
+
+#include <arpa/inet.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <spdlog/spdlog.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstring>
+#include <fstream>
+#include <optional>
+#include <thread>
+
+#include "messages/schema/cluster.pb.h"
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/capabilities.hpp"
+#include "runtime/network/host/conflicts.hpp"
+#include "runtime/network/plan/cloud_metadata.hpp"
+#include "runtime/network/plan/tools.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/vm/host/host.hpp"
+
+namespace blixard::apps {
+namespace {
+
+constexpr std::uint32_t ethernet_mtu = 1500;
+constexpr std::uint32_t least_mtu = 1280;
+
+// For the one way out of the process that has no way back to its parts. Set once, by the main
+// thread, before there are others.
+std::atomic<network::host_network*> opened{nullptr};
+
+std::string address_text(const sockaddr* address) {
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  const void* bytes =
+      address->sa_family == AF_INET
+          ? static_cast<const void*>(&reinterpret_cast<const sockaddr_in*>(address)->sin_addr)
+          : &reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr;
+  const bool known = address->sa_family == AF_INET || address->sa_family == AF_INET6;
+  return known && ::inet_ntop(address->sa_family, bytes, text.data(), text.size()) != nullptr
+             ? text.data()
+             : "";
+}
+
+/// What the walls are made of, which a kernel may have for IPv4 alone. Only tried.
+constexpr const char* walls6 = R"(table ip6 blixard_try {
+  chain a { type filter hook prerouting priority raw; fib saddr . iif oif missing drop; }
+  chain b { type filter hook forward priority filter; reject with icmpv6 type admin-prohibited; }
+  chain c { type nat hook prerouting priority dstnat; dnat to ::1; }
+  chain d { type nat hook postrouting priority srcnat; masquerade; }
+}
+)";
+
+/// Whether the host has it, and the node may tell guests of a router (CAP_NET_RAW).
+bool has_ipv6() {
+  std::string off;
+  std::ifstream{"/proc/sys/net/ipv6/conf/all/disable_ipv6"} >> off;
+  return off == "0" &&
+         unique_fd{::socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMPV6)}.get() >= 0 &&
+         network::run_tool({network::find_tool("nft"), "-c", "-f", "-"}, walls6).ok();
+}
+
+/// The MTU of the link that has the address; 0: none of this host has.
+std::uint32_t mtu_at(const std::string& address) {
+  ifaddrs* all = nullptr;
+  if (::getifaddrs(&all) != 0) return 0;
+  std::uint32_t mtu = 0;
+  const unique_fd any{::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  for (const auto* one = all; one != nullptr; one = one->ifa_next) {
+    if (one->ifa_addr == nullptr || address_text(one->ifa_addr) != address) continue;
+    ifreq request{};
+    std::strncpy(request.ifr_name, one->ifa_name, IFNAMSIZ - 1);
+    if (::ioctl(any.get(), SIOCGIFMTU, &request) == 0)
+      mtu = static_cast<std::uint32_t>(request.ifr_mtu);
+  }
+  ::freeifaddrs(all);
+  return mtu;
+}
+
+/// What a packet between hosts has in front of a VM's.
+std::uint32_t head_bytes(const network::host& here) {
+  const std::uint32_t outer = here.address.find(':') == std::string::npos ? 20 : 40;
+  const std::uint32_t wireguard = 8 + 32;
+  const std::uint32_t vxlan = 8 + 8 + 14;
+  return outer + (here.has_tunnel ? wireguard : vxlan);
+}
+
+node_network none(std::string reason) {
+  node_network out;
+  out.reason = std::move(reason);
+  return out;
+}
+
+/// As `none`, for a node that may have had one before.
+node_network none_any_more(node_id self, std::string reason) {
+  if (network::carrier::clear_away(self))
+    spdlog::info("this node has removed its VM network from the host: {}", reason);
+  return none(std::move(reason));
+}
+
+/// Where the node's part of the network between the hosts begins. Behind a translated address
+/// others reach it all the same, and it has another one itself.
+std::string own_address(const std::string& advertised, bool has_it, const std::string& bound) {
+  if (has_it) return advertised;
+  if (bound != "0.0.0.0" && bound != "::") return bound;
+  return advertised.find(':') == std::string::npos ? "0.0.0.0" : "::";
+}
+
+/// By WireGuard where nodes prove who they are: the key of a node is as good as what vouches for
+/// it.
+void connect_hosts(const node_config& config, network::carrier& carrier, network::host& here,
+                   node_network& out) {
+  std::string why = "the cluster has no TLS";
+  if (config.tls.configured()) {
+    if (auto key = carrier.encrypt()) {
+      here.has_tunnel = true;
+      out.tunnel_key = std::move(*key);
+      out.reason = "between hosts by WireGuard, encrypted";
+      return;
+    } else {
+      why = key.error().message;
+    }
+  }
+  out.reason = "between hosts by VXLAN, not encrypted: " + why;
+  if (config.tls.configured()) spdlog::warn("the traffic of VMs goes {}", out.reason);
+}
+
+/// Others reach a namespace of the node's own by a port of its host.
+void lead_in(const network::uplink& by, network::host& here, node_network& out) {
+  const auto port = static_cast<std::uint16_t>(network::main_port(here));
+  std::string why;
+  if (here.address.find(':') != std::string::npos)
+    why = "slirp4netns cannot forward IPv6 ports";
+  else if (!by.let_in({{port, true}, false}))
+    why = "port " + std::to_string(port) + " (UDP) cannot be opened";
+  out.is_relayed = true;  // to those that have no tunnel to it
+  out.is_alone = !why.empty();
+  here.address = out.is_alone ? "" : "0.0.0.0";
+  if (!out.is_alone) return;
+  out.reason = "limited to this host: " + why;
+  spdlog::warn("VMs here and those on other hosts do not reach each other: {}", why);
+}
+
+/// Runs it where the VMs' network is.
+template <class What>
+void go_and(const std::shared_ptr<network::own_space>& space, What what) {
+  if (!space) return what();
+  std::thread{[&] {
+    space->go_there();
+    what();
+  }}.join();
+}
+
+bool offers(const node_config& config, const char* backend) {
+  return config.backends.empty() ||
+         std::ranges::find(config.backends, backend) != config.backends.end();
+}
+bool offers_qemu(const node_config& config) { return offers(config, "qemu"); }
+
+/// Whether the node needs no namespace of its own, whatever it had in a former life.
+bool has_no_space(const node_config& config) {
+  return config.witness || config.network == "off" || config.network == "nat" || ::geteuid() == 0 ||
+         may_manage_network();
+}
+
+/// Takes the network, and finds out what can be had there.
+tl::expected<network::carrier, error> prepare(const node_config& config, bool alone,
+                                              const std::string& advertise, network::host& here,
+                                              node_network& out) {
+  auto carrier = network::carrier::take();
+  if (!carrier) return carrier;
+  if (alone)
+    out.reason = "limited to this host: no other host can reach " + advertise;
+  else
+    connect_hosts(config, *carrier, here, out);
+  out.has_ipv6 = here.has_ipv6 = has_ipv6();
+  return carrier;
+}
+
+}  // namespace
+
+network_space enter_network_space(const node_config& config) {
+  if (has_no_space(config)) return nullptr;
+  const auto where = config.advertise.value_or(config.bind);
+  if (!offers_qemu(config) || (is_loopback(where) && config.network != "routed")) return nullptr;
+  // The node enters the namespace itself, and processes that it runs would lose sudo and groups.
+  if (offers(config, "process") && config.network != "routed")
+    return tl::unexpected(
+        make_error(errc::unsupported,
+                   "its process workloads would lose sudo and groups in a user namespace; use "
+                   "--backend qemu or --network routed to give VMs a network anyway"));
+  auto space = network::own_space::enter(config.data_dir);
+  if (!space) return tl::unexpected(space.error());
+  return std::make_shared<network::own_space>(std::move(*space));
+}
+
+node_network open_network(const node_config& config, const std::string& advertise,
+                          const std::vector<std::uint16_t>& ports, const network_space& space) {
+  // Its slirp4netns would keep ports of the host, that of the network between the hosts as well.
+  if (space && !*space && has_no_space(config)) network::own_space::clear_away(config.data_dir);
+  if (config.witness) return none_any_more(config.id, "a witness runs no VMs");
+  if (config.network == "off") return none_any_more(config.id, "--network off");
+  if (config.network == "nat") {
+    auto out = none_any_more(config.id, "VMs reach the outside and this host, but not each other");
+    out.has_nat = true;
+    return out;
+  }
+  if (!offers_qemu(config) || vm::detect_qemu().binary.empty())
+    return none("this node does not offer QEMU");
+  const auto where = parse_endpoint(advertise);
+  const bool alone = !where || is_loopback(*where);
+  if (alone && config.network != "routed")
+    return none("no other host can reach " + advertise +
+                "; use --network routed or nat to give VMs a network anyway");
+  if (!space) return none("the node is not root, and " + space.error().message);
+  network::host here{
+      .self = config.id, .address = {}, .is_own_space = *space != nullptr, .own_ports = ports};
+  const auto mtu = alone ? 0 : mtu_at(where->host);
+  if (!alone) here.address = own_address(where->host, mtu != 0, config.bind.host);
+  node_network out;
+  out.is_alone = alone;
+  std::optional<tl::expected<network::carrier, error>> made;
+  go_and(*space, [&] { made.emplace(prepare(config, alone, advertise, here, out)); });
+  auto& carrier = *made;
+  if (!carrier) {
+    spdlog::log(config.network == "routed" ? spdlog::level::warn : spdlog::level::info,
+                "VMs have no addresses of their own here: {}", carrier.error().message);
+    return none(carrier.error().message);
+  }
+  here.mtu = std::max((mtu == 0 ? ethernet_mtu : std::min(mtu, ethernet_mtu)) - head_bytes(here),
+                      least_mtu);
+  out.link_mtu = here.mtu;
+  if (*space) {
+    if (!alone) lead_in((*space)->way_out(), here, out);
+    out.reason += "; in a namespace of the node's own, since it is not root";
+    out.space = (*space)->path();
+    // The routes of the host are not seen from there.
+    here.cloud_router = network::cloud_router(network::routes_of_host());
+  }
+  out.host = std::make_unique<network::host_network>(
+      std::move(*carrier), std::move(here),
+      [](const char* level, const std::string& line) {
+        spdlog::log(spdlog::level::from_str(level), "{}", line);
+      },
+      *space);
+  opened = out.host.get();
+  return out;
+}
+
+void node_network::describe(pb::Node& self) const {
+  if (!host)
+    state::set_reach(self, {.who = pb::Node::REACH_NONE, .has_ipv6 = false});
+  else
+    state::set_reach(
+        self, {.who = is_alone ? pb::Node::REACH_HERE : pb::Node::REACH_ALL, .has_ipv6 = has_ipv6});
+  if (has_nat) self.set_network("nat");
+  self.set_relayed(is_relayed);
+  self.set_network_reason(reason);
+  self.set_tunnel_key(tunnel_key);
+}
+
+void leave_network() {
+  if (auto* const ours = opened.exchange(nullptr)) ours->leave();
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,76 @@
+#include "apps/node/node_registration.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "apps/version.hpp"
+#include "messages/limits.hpp"
+#include "runtime/vm/qemu/ovmf.hpp"
+
+namespace blixard::apps {
+
+std::vector<vm::backend_kind> offered_backends(const node_config& config) {
+  auto out = vm::available_backends();
+  const auto& named = config.backends;
+  std::erase_if(out, [&](vm::backend_kind b) {
+    return !named.empty() && std::ranges::find(named, vm::to_string(b)) == named.end();
+  });
+  return out;
+}
+
+std::shared_ptr<const pb::Node> describe_node(const node_config& config,
+                                              const std::string& advertise, std::uint64_t disk,
+                                              const node_network& network) {
+  auto n = std::make_shared<pb::Node>();
+  const vm::capacity given{config.vcpus, config.memory_bytes, config.disk_bytes};
+  auto host = vm::host_capacity(config.data_dir);
+  if (given.vcpus != 0) host.vcpus = given.vcpus;
+  if (given.memory_bytes != 0) host.memory_bytes = given.memory_bytes;
+  if (given.disk_bytes != 0) host.disk_bytes = given.disk_bytes;
+  n->set_id(config.id.value());
+  n->set_name(config.name);
+  n->set_address(advertise);
+  n->set_version(std::string{version});
+  n->set_level(limits::level);
+  const auto write = [](const vm::capacity& amounts, pb::Resources& to) {
+    to.set_vcpus(amounts.vcpus);
+    to.set_memory_bytes(amounts.memory_bytes);
+    to.set_disk_bytes(amounts.disk_bytes);
+  };
+  write(vm::offered(host, given, config.overcommit), *n->mutable_capacity());
+  write(host, *n->mutable_host());
+  n->set_overcommit(config.overcommit);
+  for (const auto& [key, value] : config.labels) {
+    auto& l = *n->add_labels();
+    l.set_key(key);
+    l.set_value(value);
+  }
+  for (const auto& [name, address] : config.devices) {
+    auto& device = *n->add_devices();
+    device.set_name(name);
+    device.set_address(address);
+  }
+  for (const auto b : offered_backends(config)) n->add_backends(static_cast<pb::Backend>(b));
+  const auto& qemu = vm::detect_qemu();
+  if (config.guest_kernel.empty()) n->set_guest_missing(vm::default_guest_dir());
+  n->set_accelerator(qemu.binary.empty() ? "" : qemu.accelerator);
+  if (std::ranges::count(n->backends(), pb::BACKEND_QEMU) != 0) {
+    auto& offer = *n->mutable_qemu();
+    offer.set_version(qemu.version);
+    offer.set_swtpm(!qemu.swtpm.empty());
+    offer.mutable_cpus()->Add(qemu.offer.cpus.begin(), qemu.offer.cpus.end());
+    offer.mutable_types()->Add(qemu.offer.types.begin(), qemu.offer.types.end());
+    offer.set_vendor(qemu.offer.vendor);
+    offer.set_address_bits(qemu.offer.address_bits);
+    const auto ovmf = vm::find_ovmf();
+    offer.set_uefi(!ovmf.code.empty());
+    offer.set_secure_boot(ovmf.has_secure_boot());
+  }
+  n->set_disk(disk);
+  network.describe(*n);
+  if (!qemu.why.empty()) spdlog::info("{}", qemu.why);
+  return n;
+}
+
+}  // namespace blixard::apps

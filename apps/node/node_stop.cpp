@@ -1,0 +1,108 @@
+#include "apps/node/node_stop.hpp"
+
+#include <spdlog/spdlog.h>
+#include <caf/send.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <csignal>
+#include <thread>
+
+#include "runtime/base/os/service_manager.hpp"
+#include "runtime/guard/shared/lease.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/host/host_stop.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using namespace std::chrono_literals;
+using clock = std::chrono::steady_clock;
+constexpr auto plan_max = 2s;  // to agree on a longer lease, and on the end of one
+
+std::atomic<const std::string*> lease_path{nullptr};
+
+/// Asks for a last lease of that length. False: without a leader that agrees in time it is as long
+/// as ever.
+bool hold_lease(const stopping_node& node, std::chrono::seconds duration) {
+  using actors::stop_plan;
+  const auto has = [&](stop_plan p) {
+    return node.facts.plan.load(std::memory_order_acquire) == p;
+  };
+  node.facts.planned_lease.store(duration, std::memory_order_release);
+  node.facts.plan.store(stop_plan::asked, std::memory_order_release);
+  caf::anon_send(node.links.state, actors::pause_atom::value);
+  const auto until = clock::now() + plan_max;
+  while (has(stop_plan::asked) && clock::now() < until) std::this_thread::sleep_for(5ms);
+  return has(stop_plan::granted);
+}
+
+/// VMs that can move live go to other nodes, for as long as the cluster allows. The lease comes
+/// first, and is long enough for those that stay: the other hosts may be shutting down, too.
+void let_vms_leave(const stopping_node& node) {
+  constexpr auto leaderless_max = 5s;
+  auto& facts = node.facts;
+  const auto stop = std::chrono::ceil<std::chrono::seconds>(vm::longest_stop(node.data_dir));
+  facts.evacuates.store(true, std::memory_order_release);
+  if (hold_lease(node, std::clamp<std::chrono::seconds>(stop + stop_max + leaderless_max,
+                                                        limits::planned_lease,
+                                                        limits::planned_lease_max))) {
+    const auto time = facts.evacuation_time.load(std::memory_order_acquire);
+    node.signals.allow(time + 2 * stop_max);
+    ask_for_time(time + 3 * stop_max);
+    spdlog::info("the host shuts down: its VMs have up to {} s to move to other nodes",
+                 time.count());
+    const auto until = clock::now() + time;
+    for (auto led = clock::now(); !facts.evacuated.load(std::memory_order_acquire) &&
+                                  clock::now() < std::min(until, led + leaderless_max);
+         std::this_thread::sleep_for(20ms))
+      if (facts.flags->leader()) led = clock::now();
+  }
+  facts.evacuates.store(false, std::memory_order_release);
+}
+
+/// Nobody else needs to wait for the end of the lease once all have ended.
+void let_vms_finish(const stopping_node& node) {
+  node.supervisor.report_host_stop();
+  node.supervisor.stop();  // it would start them again
+  const vm::stopping_vms vms{node.data_dir};
+  node.signals.allow(vms.longest() + 2 * stop_max);
+  ask_for_time(vms.longest() + 3 * stop_max);
+  const auto longest = std::chrono::ceil<std::chrono::seconds>(vms.longest());
+  spdlog::info("the host shuts down: its VMs ({}) have up to {} s to shut down", vms.count(),
+               longest.count());
+  const auto lease = std::clamp<std::chrono::seconds>(longest + stop_max, limits::planned_lease,
+                                                      limits::planned_lease_max);
+  if (!hold_lease(node, lease) && vms.count() != 0)
+    spdlog::warn(
+        "no leader has agreed to a longer lease: VMs are killed when the normal lease expires");
+  if (!vms.wait()) return;
+  caf::anon_send(node.links.state, actors::leave_atom::value);
+  const auto until = clock::now() + plan_max;
+  while (node.facts.registered.load(std::memory_order_acquire) && node.facts.flags->leader() &&
+         clock::now() < until)
+    std::this_thread::sleep_for(5ms);
+}
+
+}  // namespace
+
+void lease_is_at(const std::string& path) { lease_path = &path; }
+
+void abandon_vms() {
+  const auto* const path = lease_path.exchange(nullptr);
+  if (path == nullptr) return;
+  if (auto page = vm::lease_page::open(*path)) page->abandon();
+}
+
+void leave_vms(const stopping_node& node) {
+  if (node.signals.signal() != SIGTERM) return;
+  if (vm::host_shuts_down()) {
+    let_vms_leave(node);
+    return let_vms_finish(node);
+  }
+  if (hold_lease(node, limits::planned_lease))
+    spdlog::info("the VMs can keep running for {} s without this node",
+                 std::chrono::seconds(limits::planned_lease).count());
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,80 @@
+#include "apps/node/node_tls.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <chrono>
+#include <thread>
+#include <utility>
+
+#include "runtime/consensus/storage/data_dir.hpp"
+#include "runtime/net/tls/tls_directory.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+
+namespace blixard::apps {
+namespace {
+
+tl::unexpected<start_error> without_certificate(const error& why) {
+  return tl::unexpected(
+      start_error{static_cast<int>(exit_code::tls),
+                  why.hint.empty() ? why.message : why.message + ": " + why.hint});
+}
+
+}  // namespace
+
+start_result<tls_ptr> read_certificate(const node_config& config,
+                                       net::tls_credentials::event_fn on_event) {
+  if (!config.tls.configured()) return tls_ptr{};
+  auto loaded = net::tls_credentials::load(config.tls, config.id, std::move(on_event));
+  if (loaded) return std::move(*loaded);
+  auto why = loaded.error();
+  if (!config.tls.of_cluster) return without_certificate(why);
+  storage::posix_file_system files;
+  if (const auto owner = storage::owner_for(files, config.data_dir, config.id); !owner)
+    return tl::unexpected(
+        start_error{storage::exit_code(owner.error().code), owner.error().message});
+  if (!net::tls_credentials::load(net::tls_folder{config.data_dir}.files(), std::nullopt))
+    why.hint = "if the files are lost, run `blixard node invite --id " + to_string(config.id) +
+               "` on a member and `blixard join WORD` here; on a cluster's only node, `blixard "
+               "init`. The data stays";
+  return without_certificate(why);
+}
+
+// A wrong --id must not replace the certificate of the node whose data this is.
+bool signs_certificate(const node_config& config) {
+  storage::posix_file_system files;
+  return config.tls.of_cluster && storage::owner_for(files, config.data_dir, config.id) &&
+         net::tls_folder{config.data_dir}.is_due(config.id);
+}
+
+start_result<tls_ptr> load_certificate(const node_config& config) {
+  if (signs_certificate(config)) {
+    if (const auto done = net::tls_folder{config.data_dir}.renew(config.id); !done)
+      return without_certificate(done.error());
+    spdlog::info("signed a new certificate for this node: {}", config.tls.cert);
+  }
+  auto tls = read_certificate(config, [](bool ok, const std::string& line) {
+    spdlog::log(ok ? spdlog::level::info : spdlog::level::err, "{}", line);
+  });
+  if (tls && *tls) spdlog::info("mutual TLS as {}", net::to_string((*tls)->identity()));
+  return tls;
+}
+
+void wait_for_authority(const actors::shared_facts& facts, const stop_signals& signals,
+                        const std::function<void()>& hurry) {
+  if (!facts.tls || !facts.tls->files().of_cluster) return;
+  const net::tls_folder folder{facts.data_dir};
+  const auto is_done = [&] {
+    const auto known = facts.rights.load();
+    return known && !known->authorities.empty() && folder.invitation().empty() &&
+           known->noted_key(facts.self) == facts.tls->key() && folder.signer() &&
+           !folder.is_due(facts.self);
+  };
+  const auto until = std::chrono::steady_clock::now() + std::chrono::seconds{10};
+  while (facts.registered.load(std::memory_order_acquire) && !signals.told() && !is_done() &&
+         std::chrono::steady_clock::now() < until) {
+    hurry();
+    std::this_thread::sleep_for(std::chrono::milliseconds{10});
+  }
+}
+
+}  // namespace blixard::apps

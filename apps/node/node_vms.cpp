@@ -1,0 +1,39 @@
+#include "apps/node/node_vms.hpp"
+
+#include <spdlog/spdlog.h>
+
+#include <caf/send.hpp>
+#include <filesystem>
+#include <memory>
+#include <string>
+
+#include "apps/node/node_registration.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::apps {
+
+vm::supervisor_options vm_options(const node_config& config, const actors::links& links) {
+  vm::supervisor_options options;
+  options.data_dir = config.data_dir;
+  options.backends = offered_backends(config);
+  options.guest_kernel = config.guest_kernel;
+  options.guest_initrd = config.guest_initrd;
+  options.on_report = [&links](const pb::VmReport_One& r) {
+    caf::anon_send(links.vm, actors::vm_observed{std::make_shared<const pb::VmReport_One>(r)});
+  };
+  const auto absolute = [](const std::string& path) {
+    return path.empty() ? path : std::filesystem::absolute(path).string();
+  };
+  options.copied.node = config.id.value();
+  options.copied.tls = {absolute(config.tls.ca), absolute(config.tls.cert),
+                        absolute(config.tls.key)};
+  options.on_wish = [&links](vm_id vm, const copies::wish& w) {
+    caf::anon_send(links.vm, actors::copies_wished{vm, w});
+  };
+  options.on_log = [](const char* level, const std::string& line) {
+    spdlog::log(spdlog::level::from_str(level), "{}", line);
+  };
+  return options;
+}
+
+}  // namespace blixard::apps

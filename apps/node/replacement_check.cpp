@@ -1,0 +1,205 @@
+#include "apps/node/replacement_check.hpp"
+
+#include <spdlog/spdlog.h>
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <bit>
+#include <chrono>
+#include <optional>
+#include <utility>
+
+#include "actors/frames.hpp"
+#include "runtime/client/client.hpp"
+#include "runtime/net/io/loop.hpp"
+
+namespace blixard::apps {
+namespace {
+
+using namespace std::chrono_literals;
+constexpr auto succession_poll_interval = 2s;
+constexpr std::uint32_t member_timeout_ms = 400;  // per member
+constexpr std::uint64_t name_every_looks = 32;    // more often at first
+constexpr std::uint32_t names_level = 2;  // from there on members keep the name of a witness
+
+struct asker {
+  cluster_id cluster;
+  const std::shared_ptr<net::tls_credentials>& tls;
+};
+
+std::optional<pb::Answer> query_member(const endpoint& where, const asker& as,
+                                       const slice& question, frame_kind kind = frame_kind::local) {
+  client::client client{{.addresses = {where},
+                         .connect_timeout_ms = member_timeout_ms,
+                         .cluster = as.cluster,
+                         .tls = as.tls}};
+  std::optional<pb::Answer> out;
+  client.submit({.kind = kind, .body = question, .timeout_ms = member_timeout_ms},
+                [&](const repl::reply& reply) {
+                  pb::Answer a;
+                  if (reply && a.ParseFromArray(reply->data(), static_cast<int>(reply->size())))
+                    out = std::move(a);
+                });
+  while (client.outstanding() > 0) client.poll(static_cast<int>(member_timeout_ms));
+  return out;
+}
+
+}  // namespace
+
+bool names_successor(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                     log_index applied) {
+  if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
+  const auto& node = answer.nodes().nodes(0);
+  return node_id{node.id()} == self && node.disk() != 0 && node.disk() != disk &&
+         log_index{answer.index()} > applied;
+}
+
+bool names_as_former(const pb::Answer& answer, node_id self, std::uint64_t disk) {
+  if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
+  const auto& node = answer.nodes().nodes(0);
+  return node_id{node.id()} == self &&
+         std::ranges::find(node.former_disks(), disk) != node.former_disks().end();
+}
+
+bool names_as_left(const pb::Answer& answer, node_id self, log_index applied) {
+  if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
+  const auto& node = answer.nodes().nodes(0);
+  return applied.value() != 0 && node_id{node.id()} == self && node.state() == pb::NODE_LEFT &&
+         log_index{answer.index()} > applied;
+}
+
+bool names_elsewhere(const pb::Answer& answer, node_id self, std::uint64_t disk,
+                     const std::string& address) {
+  if (answer.error() != 0 || answer.nodes().nodes_size() != 1) return false;
+  const auto& node = answer.nodes().nodes(0);
+  return node_id{node.id()} == self && node.disk() == disk && !node.removed() &&
+         node.state() != pb::NODE_LEFT && node.address() != address;
+}
+
+succession_watch::succession_watch(const actors::shared_facts& facts, std::uint64_t disk,
+                                   std::string address, std::string name,
+                                   std::shared_ptr<net::tls_credentials> tls,
+                                   std::function<void(const std::string&)> found)
+    : facts_(facts),
+      disk_(disk),
+      address_(std::move(address)),
+      name_(std::move(name)),
+      tls_(std::move(tls)),
+      found_(std::move(found)),
+      thread_([this] { run(); }) {}
+
+succession_watch::~succession_watch() {
+  {
+    const std::lock_guard guard(lock_);
+    ended_ = true;
+  }
+  changed_.notify_one();
+  thread_.join();
+}
+
+void succession_watch::run() {
+  prctl(PR_SET_NAME, "blixard-succ");
+  bool was_lonely = false;
+  bool is_named = !facts_.witness;
+  for (std::uint64_t look = 1; wait(); ++look) {
+    const bool lonely = is_lonely();
+    const bool is_due = std::has_single_bit(look) || look % name_every_looks == 0;
+    if (!is_named && !lonely && is_due) is_named = tell_name();
+    if (!std::exchange(was_lonely, lonely) || !lonely) continue;
+    if (const auto why = ask_members(); !why.empty()) return found_(why);
+  }
+}
+
+/// Returns whether there is a next look.
+bool succession_watch::wait() {
+  std::unique_lock guard(lock_);
+  return !changed_.wait_for(guard, succession_poll_interval, [this] { return ended_; });
+}
+
+bool succession_watch::is_lonely() const {
+  if (facts_.witness) {
+    // It never campaigns, so it goes on to believe in a leader of which it hears nothing.
+    const auto heard = facts_.flags->read().raft.leader_contact_ns;
+    const auto now = net::monotonic_ns();
+    return std::chrono::nanoseconds(now - std::min(now, heard)) > succession_poll_interval;
+  }
+  const bool belongs = facts_.flags->leader() && facts_.registered.load(std::memory_order_acquire);
+  return !belongs && facts_.registered_disk.load(std::memory_order_acquire) == disk_;
+}
+
+std::string succession_watch::ask_members() {
+  // Before anybody is asked: what this node applied up to here had this disk in it.
+  const auto applied = facts_.flags->state().applied;
+  const auto links = facts_.links.load();
+  if (!links) return {};
+  pb::Query who;
+  who.set_stale(true);
+  who.mutable_node_show()->set_id(facts_.self.value());
+  const auto question = to_slice(who);
+  for (const auto& l : links->links) {
+    {
+      const std::lock_guard guard(lock_);
+      if (ended_) return {};
+    }
+    const auto where = parse_endpoint(l.where.to_string());
+    if (!where) continue;
+    const auto answer = query_member(*where, {facts_.cluster, tls_}, question);
+    if (!answer) continue;
+    if (names_as_left(*answer, facts_.self, applied))
+      return "this node was removed from the cluster while it was away";
+    if (facts_.witness ? names_as_former(*answer, facts_.self, disk_)
+                       : names_successor(*answer, facts_.self, disk_, applied))
+      return "node " + to_string(facts_.self) +
+             " has started with another data directory while this process was away: this process "
+             "is no longer a member. " +
+             (facts_.witness
+                  ? "Remove its data directory"
+                  : "The disks of its VMs are still in the folders disks and vms of its data "
+                    "directory. To keep using them, stop the other process, delete everything "
+                    "except these two folders, and start this node with --join");
+    if (names_elsewhere(*answer, facts_.self, disk_, address_)) tell_address(*where, question);
+  }
+  return {};
+}
+
+/// As `cluster join` does. What a member has not applied yet is no reason to: whoever was removed
+/// would be added again.
+void succession_watch::tell_address(const endpoint& member, const slice& question) const {
+  const asker as{facts_.cluster, tls_};
+  const auto sure = query_member(member, as, question, frame_kind::query);
+  if (!sure || !names_elsewhere(*sure, facts_.self, disk_, address_)) return;
+  pb::AdminRequest request;
+  request.mutable_join()->set_node(facts_.self.value());
+  request.mutable_join()->set_address(address_);
+  const auto told = query_member(member, as, to_slice(request), frame_kind::admin);
+  if (told && told->error() == 0)
+    spdlog::info("the others know now that this node is at {}", address_);
+}
+
+/// By a join, too. That adds no witness again that was removed.
+bool succession_watch::tell_name() const {
+  const auto links = facts_.links.load();
+  if (!links) return false;
+  const auto leader =
+      std::ranges::find(links->links, facts_.flags->leader(), &actors::link_view::one::node);
+  if (leader == links->links.end()) return false;
+  const auto where = parse_endpoint(leader->where.to_string());
+  if (!where) return false;
+  const asker as{facts_.cluster, tls_};
+  pb::Query q;
+  q.mutable_cluster_status();
+  const auto seen = query_member(*where, as, to_slice(q));
+  if (!seen || seen->status().level() < names_level) return false;
+  const auto& members = seen->status().members();
+  const auto self = std::ranges::find(members, facts_.self.value(), &pb::MemberStatus::id);
+  if (self == members.end()) return false;
+  if (self->name() == name_) return true;
+  pb::AdminRequest request;
+  request.mutable_join()->set_node(facts_.self.value());
+  request.mutable_join()->set_address(self->address());
+  request.mutable_join()->set_name(name_);
+  const auto told = query_member(*where, as, to_slice(request), frame_kind::admin);
+  return told && told->error() == 0;
+}
+
+}  // namespace blixard::apps

@@ -1,0 +1,27 @@
+// The numbers of a health check: what they are where nobody says, and at most.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "messages/schema/guest.pb.h"
+
+namespace blixard {
+
+namespace health_limits {
+inline constexpr std::uint32_t interval_seconds = 3600;
+inline constexpr std::uint32_t timeout_seconds = 300;
+inline constexpr std::uint32_t threshold = 100;
+inline constexpr std::uint32_t boot_seconds = 86'400;
+inline constexpr std::size_t text_bytes = 2048;  // of a path, or a command
+}  // namespace health_limits
+
+inline void fill_health_defaults(pb::HealthCheck& check) {
+  if (check.interval_seconds() == 0) check.set_interval_seconds(10);
+  if (check.timeout_seconds() == 0) check.set_timeout_seconds(5);
+  if (check.threshold() == 0) check.set_threshold(3);
+  if (check.boot_seconds() == 0) check.set_boot_seconds(300);
+  if (check.kind() == pb::HealthCheck::HTTP && check.path().empty()) check.set_path("/");
+}
+
+}  // namespace blixard

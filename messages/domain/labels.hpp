@@ -1,0 +1,26 @@
+// Whether labels, of a node or a VM, are those that somebody asks for: in placement and in lists.
+#pragma once
+
+#include <algorithm>
+#include <string_view>
+
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard {
+
+/// Of a node: copies of disks and voters are spread over its values.
+inline constexpr std::string_view zone_label = "zone";
+
+[[nodiscard]] inline bool satisfies(const google::protobuf::RepeatedPtrField<pb::Label>& labels,
+                                    const pb::Constraint& c) {
+  const auto it = std::ranges::find(labels, c.key(), &pb::Label::key);
+  const bool holds = it != labels.end() && (c.exists() || it->value() == c.value());
+  return holds != c.negate();
+}
+
+[[nodiscard]] inline bool satisfies(const google::protobuf::RepeatedPtrField<pb::Label>& labels,
+                                    const google::protobuf::RepeatedPtrField<pb::Constraint>& all) {
+  return std::ranges::all_of(all, [&](const auto& c) { return satisfies(labels, c); });
+}
+
+}  // namespace blixard

@@ -1,0 +1,31 @@
+// What the state, the nodes and the command line agree about for restores and their tests.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "messages/schema/restores.pb.h"
+
+namespace blixard {
+
+namespace test_limits {
+inline constexpr std::uint32_t usual_seconds = 600;
+inline constexpr std::uint32_t seconds = 86'400;
+inline constexpr std::size_t expect_bytes = 200;
+}  // namespace test_limits
+
+/// The image that the disks of that task's backup become.
+[[nodiscard]] inline std::string image_of_task(std::uint64_t task) {
+  return "backup-" + std::to_string(task);
+}
+[[nodiscard]] inline std::string vm_of_test(std::uint64_t task) {
+  return "backup-test-" + std::to_string(task);
+}
+
+[[nodiscard]] inline bool is_in_bounds(const pb::TestWishes& wishes) {
+  return wishes.seconds() <= test_limits::seconds &&
+         wishes.expect().size() <= test_limits::expect_bytes;
+}
+
+}  // namespace blixard

@@ -1,0 +1,97 @@
+// Which backups or snapshots of one VM stay, by the rules of `--keep`. Pure.
+//
+// Each rule keeps the newest one of each of the last so many days, weeks, months or years that have
+// one at all. So a time without backups uses up no rule, and one backup may serve several rules.
+//
+// Those that somebody has asked for push out none that were due: the rules are applied to the due
+// ones alone, and to all. So at most twice as many stay, and one that was asked for goes in time.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <numeric>
+#include <span>
+#include <tuple>
+#include <vector>
+
+#include "messages/schema/policies.pb.h"
+
+namespace blixard {
+
+struct dated {
+  std::uint32_t date = 0;  // YYYYMMDD
+  std::int64_t taken_ms = 0;
+  bool is_asked = false;
+};
+
+[[nodiscard]] constexpr std::chrono::year_month_day day_of(std::uint32_t date) noexcept {
+  return {std::chrono::year{static_cast<int>(date / 10000)}, std::chrono::month{date / 100 % 100},
+          std::chrono::day{date % 100}};
+}
+
+/// The rules, while they are shown backups from the newest to the oldest.
+class keeper_by_rules {
+ public:
+  explicit keeper_by_rules(const pb::KeepRules& rules)
+      : all_{{{rules.last()}, {rules.days()}, {rules.weeks()}, {rules.months()}, {rules.years()}}} {
+  }
+
+  [[nodiscard]] bool is_used_up() const noexcept {
+    return std::ranges::all_of(all_, [](const rule& r) { return r.left == 0; });
+  }
+
+  /// @pre The date is one.
+  [[nodiscard]] bool keeps(std::uint32_t date) noexcept {
+    const std::int64_t days = std::chrono::sys_days{day_of(date)}.time_since_epoch().count();
+    // Weeks begin on Monday, and day 0 was a Thursday.
+    const std::array<std::int64_t, 5> periods{seen_++, days, (days + 3) / 7, date / 100,
+                                              date / 10000};
+    bool stays = false;
+    for (std::size_t r = 0; r < all_.size(); ++r) {
+      if (all_[r].left == 0 || all_[r].period == periods[r]) continue;
+      all_[r] = {all_[r].left - 1, periods[r]};
+      stays = true;
+    }
+    return stays;
+  }
+
+ private:
+  struct rule {
+    std::uint32_t left;
+    std::int64_t period = -1;  // of the last one that it has kept
+  };
+  std::array<rule, 5> all_;
+  std::int64_t seen_ = 0;
+};
+
+/// Places in `good` of those that no rule keeps, ascending. Whatever the rules are, these stay:
+/// the newest one; those of a date behind `today`, which a wrong clock has made and which use up no
+/// rule; those without a date. Without any rule all stay.
+[[nodiscard]] inline std::vector<std::size_t> to_forget(std::span<const dated> good,
+                                                        const pb::KeepRules& rules,
+                                                        std::uint32_t today) {
+  keeper_by_rules of_all{rules};
+  keeper_by_rules of_due{rules};
+  std::vector<std::size_t> out;
+  if (of_all.is_used_up()) return out;
+
+  std::vector<std::size_t> newest_first(good.size());
+  std::iota(newest_first.begin(), newest_first.end(), std::size_t{0});
+  std::ranges::sort(newest_first, [&](std::size_t a, std::size_t b) {
+    return std::tie(good[a].date, good[a].taken_ms, a) >
+           std::tie(good[b].date, good[b].taken_ms, b);
+  });
+  for (const std::size_t i : newest_first) {
+    const auto date = good[i].date;
+    if (date > today || date < 19700101 || !day_of(date).ok()) continue;
+    const bool stays_as_due = !good[i].is_asked && of_due.keeps(date);
+    if (!of_all.keeps(date) && !stays_as_due) out.push_back(i);
+  }
+  std::ranges::sort(out);
+  return out;
+}
+
+}  // namespace blixard

@@ -1,0 +1,58 @@
+// What a VM says about comparisons of the copies of its disks.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard {
+
+/// Its relay can compare them, now or as soon as it runs and another copy is in sync.
+[[nodiscard]] inline bool can_be_verified(const pb::Vm& vm) noexcept {
+  const bool is_wanted = vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
+  return is_wanted && can_be_copied(vm) && vm.disks(0).copies_size() > 1;
+}
+
+[[nodiscard]] inline bool is_flawed(const pb::Verified::Copy& copy) noexcept {
+  return copy.differing() != 0 || copy.unreadable() != 0;
+}
+
+/// It has found something, and has not repaired it.
+[[nodiscard]] inline bool needs_attention(const pb::Verified& found) noexcept {
+  return found.unreadable() != 0 || std::ranges::any_of(found.copies(), [](const auto& c) {
+           return is_flawed(c) && !c.repaired();
+         });
+}
+
+/// The same, of the copies that the disk has by now: what was found in others has gone with them.
+[[nodiscard]] inline bool needs_attention(const pb::Verified& found, const pb::Disk& disk) {
+  const auto is_left = [&](std::uint64_t node) {
+    return copy_on(disk.copies(), node_id{node}) != nullptr;
+  };
+  if (std::ranges::find(found.disks(), disk.id()) == found.disks().end()) return false;
+  if (found.unreadable() != 0 && is_left(found.node())) return true;
+  const auto left = std::ranges::count_if(found.copies(), is_left, &pb::Verified::Copy::node) +
+                    (is_left(found.node()) ? 1 : 0);
+  return std::ranges::any_of(found.copies(), [&](const pb::Verified::Copy& c) {
+    return !c.repaired() && is_left(c.node()) &&
+           (c.unreadable() != 0 || (c.differing() != 0 && left > 1));
+  });
+}
+[[nodiscard]] inline bool needs_attention(const pb::Vm& vm) {
+  return std::ranges::any_of(
+      vm.disks(), [&](const pb::Disk& disk) { return needs_attention(vm.verified(), disk); });
+}
+
+/// All other copies, two or more, differ alike from the one that the VM ran on.
+[[nodiscard]] inline bool is_outvoted(const pb::Verified& found) noexcept {
+  return found.copies_size() > 1 &&
+         std::ranges::all_of(found.copies(), [&](const pb::Verified::Copy& c) {
+           return (c.earlier_ms() == 0 || c.earlier_node() == found.node()) && c.differing() != 0 &&
+                  c.differing() == found.copies(0).differing() &&
+                  c.first_block() == found.copies(0).first_block();
+         });
+}
+
+}  // namespace blixard

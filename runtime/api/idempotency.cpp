@@ -1,0 +1,39 @@
+#include "runtime/api/idempotency.hpp"
+
+#include <utility>
+
+#include "runtime/api/responses.hpp"
+
+namespace blixard::api {
+
+http_answer key_of_another_request() {
+  return failure(make_error(errc::conflict, "this Idempotency-Key belongs to another request",
+                            "nothing was done now; each request needs a key of its own"),
+                 422);
+}
+
+std::optional<http_answer> kept_answers::begin(const std::string& key, const std::string& request) {
+  const auto [at, is_new] = by_key_.try_emplace(key, entry{request, std::nullopt});
+  if (is_new) return std::nullopt;
+  if (at->second.request != request) return key_of_another_request();
+  if (at->second.answer) return at->second.answer;
+  return failure(make_error(errc::conflict, "the request with this Idempotency-Key still runs",
+                            "repeat it later, for its answer"));
+}
+
+void kept_answers::end(const std::string& key, std::optional<http_answer> answer) {
+  if (!answer) {
+    by_key_.erase(key);
+    return;
+  }
+  bytes_ += answer->body.size();
+  by_key_.at(key).answer = std::move(answer);
+  answered_.push_back(key);
+  while (answered_.size() > answers_max || (bytes_ > bytes_max && answered_.size() > 1)) {
+    const auto oldest = by_key_.extract(answered_.front());
+    if (const auto& its = oldest.mapped().answer) bytes_ -= its->body.size();
+    answered_.pop_front();
+  }
+}
+
+}  // namespace blixard::api

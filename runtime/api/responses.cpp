@@ -1,0 +1,138 @@
+#include "runtime/api/responses.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::api {
+namespace {
+
+using json = nlohmann::ordered_json;
+
+/// Why a request was refused may have to be said in a header, too.
+void add_headers_of(const error& e, http_answer& to) {
+  if (e.code == errc::unauthenticated) to.headers += "WWW-Authenticate: Bearer\r\n";
+  if (e.code == errc::overloaded)
+    to.headers +=
+        "Retry-After: " + std::to_string(std::max(1U, (e.retry_after_ms + 999) / 1000)) + "\r\n";
+}
+
+/// Takes the keys that were not asked for out of objects, and notes all that it has seen.
+class selection {
+ public:
+  explicit selection(const std::vector<std::string>& fields)
+      : wanted_(fields.begin(), fields.end()) {}
+
+  /// A list begins with its items. Of several VMs each has a result of its own.
+  void apply(json& result, bool is_of_several) {
+    if (result.empty() || !result.front().is_array()) return keep_wanted(result);
+    for (auto& item : result.front())
+      if (!is_of_several)
+        keep_wanted(item);
+      else if (item.contains("result"))
+        keep_wanted(item["result"]);
+  }
+
+  [[nodiscard]] std::optional<error> unknown_field() const {
+    const auto unknown =
+        std::ranges::find_if(wanted_, [&](const auto& field) { return !seen_.contains(field); });
+    if (seen_.empty() || unknown == wanted_.end()) return std::nullopt;
+    std::string known;
+    for (const auto& key : seen_) known += (known.empty() ? "it has " : ", ") + key;
+    return make_error(errc::invalid_argument,
+                      "fields: the result has no " + repl::build::quoted(*unknown), known);
+  }
+
+ private:
+  void keep_wanted(json& object) {
+    if (!object.is_object()) return;
+    auto kept = json::object();
+    for (auto it = object.begin(); it != object.end(); ++it) {
+      seen_.insert(it.key());
+      if (wanted_.contains(it.key())) kept[it.key()] = std::move(*it);
+    }
+    object = std::move(kept);
+  }
+
+  const std::set<std::string> wanted_;
+  std::set<std::string> seen_;
+};
+
+}  // namespace
+
+int status_of(errc code) noexcept {
+  switch (code) {
+    case errc::ok:
+      return 200;
+    case errc::invalid_argument:
+      return 400;
+    case errc::unauthenticated:
+      return 401;
+    case errc::permission_denied:
+      return 403;
+    case errc::not_found:
+      return 404;
+    case errc::already_exists:
+    case errc::conflict:
+    case errc::invalid_state:
+    case errc::cancelled:
+      return 409;
+    case errc::too_large:
+      return 413;
+    case errc::unplaceable:
+    case errc::quota_exceeded:
+      return 422;
+    case errc::overloaded:
+      return 429;
+    case errc::internal:
+      return 500;
+    case errc::unsupported:
+      return 501;
+    case errc::no_leader:
+    case errc::not_leader:
+    case errc::unavailable:
+      return 503;
+    case errc::timeout:
+    case errc::connection_lost:
+    case errc::leadership_lost:
+      return 504;
+    case errc::disk_full:
+      return 507;
+  }
+  return 500;
+}
+
+http_answer json_answer(int status, std::string body) {
+  body += '\n';
+  return {.status = status,
+          .content_type = "application/json",
+          .headers = "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n",
+          .body = std::move(body)};
+}
+
+std::string failure_json(const error& e) { return repl::render_json(repl::result_of(e), nullptr); }
+
+http_answer failure(const error& e, int status) {
+  auto out = json_answer(status != 0 ? status : status_of(e.code), failure_json(e));
+  add_headers_of(e, out);
+  return out;
+}
+
+http_answer answer_to(const route& r, const order& o, const repl::command_result& end) {
+  auto text = repl::render_json(end, &o.command);
+  if (!o.fields.empty() && (end.ok() || end.each)) {
+    auto whole = json::parse(text);
+    selection chosen(o.fields);
+    chosen.apply(whole["result"], end.each != nullptr);
+    if (const auto why = chosen.unknown_field(); why && r.reads) return failure(*why);
+    text = whole.dump();
+  }
+  if (o.dry_run) text.insert(1, "\"dry_run\":true,");
+  auto out = json_answer(status_of(end.failure.code), std::move(text));
+  add_headers_of(end.failure, out);
+  return out;
+}
+
+}  // namespace blixard::api

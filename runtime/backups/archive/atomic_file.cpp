@@ -1,0 +1,99 @@
+#include "runtime/backups/archive/atomic_file.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <filesystem>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::repl {
+namespace {
+
+tl::unexpected<error> file_error(const char* what, const std::string& path) {
+  const int why = errno;
+  auto out = system_error(std::string("cannot ") + what + " " + path, why);
+  // What else is in the way is for who gave the path to see to.
+  if (out.code != errc::disk_full && out.code != errc::not_found) out.code = errc::invalid_argument;
+  return tl::unexpected(std::move(out));
+}
+
+}  // namespace
+
+new_file::~new_file() {
+  if (fd_) ::unlink(temporary_.c_str());
+}
+
+new_file::done new_file::begin() {
+  do {
+    fd_ = unique_fd{::open(temporary_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode_)};
+    if (!fd_) return file_error("write", temporary_);
+    if (::flock(fd_.get(), LOCK_EX | LOCK_NB) == 0) continue;
+    fd_.reset();
+    return tl::unexpected(make_error(errc::conflict, "another backup is being written to " + path_,
+                                     "wait for it, or take another file"));
+  } while (!is_there());
+  return ::ftruncate(fd_.get(), 0) == 0 ? done{} : done{file_error("write", temporary_)};
+}
+
+/// Whoever held the lock may have placed or removed that file since it was opened here.
+bool new_file::is_there() const {
+  struct stat ours {};
+  struct stat named {};
+  return ::fstat(fd_.get(), &ours) == 0 && ::stat(temporary_.c_str(), &named) == 0 &&
+         ours.st_ino == named.st_ino && ours.st_dev == named.st_dev;
+}
+
+new_file::done new_file::write(std::uint64_t offset, std::string_view bytes) {
+  while (!bytes.empty()) {
+    const auto n = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
+    if (n < 0 && errno != EINTR) return file_error("write", temporary_);
+    if (n <= 0) continue;
+    bytes.remove_prefix(static_cast<std::size_t>(n));
+    offset += static_cast<std::uint64_t>(n);
+  }
+  return {};
+}
+
+new_file::done new_file::end() {
+  return ::fsync(fd_.get()) == 0 ? done{} : done{file_error("write", temporary_)};
+}
+
+tl::expected<std::size_t, error> new_file::read(std::uint64_t offset, std::span<char> into) const {
+  std::size_t got = 0;
+  while (got < into.size()) {
+    const auto n =
+        ::pread(fd_.get(), into.data() + got, into.size() - got, static_cast<off_t>(offset + got));
+    if (n < 0 && errno != EINTR) return file_error("read", temporary_);
+    if (n == 0) break;
+    if (n > 0) got += static_cast<std::size_t>(n);
+  }
+  return got;
+}
+
+new_file::done new_file::appear() {
+  if (std::rename(temporary_.c_str(), path_.c_str()) != 0) return file_error("make", path_);
+  fd_.reset();
+  return {};
+}
+
+new_file::done new_file::place() {
+  return appear().and_then(
+      [&] { return sync_path(std::filesystem::absolute(path_).parent_path().string()); });
+}
+
+void remove_abandoned(const std::string& folder,
+                      const std::function<bool(const std::string& name)>& ours) {
+  std::error_code unreadable;
+  for (const auto& entry : std::filesystem::directory_iterator{folder, unreadable}) {
+    if (!ours(entry.path().filename().string())) continue;
+    const unique_fd file{::open(entry.path().c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW)};
+    if (file && ::flock(file.get(), LOCK_EX | LOCK_NB) == 0) ::unlink(entry.path().c_str());
+  }
+}
+
+}  // namespace blixard::repl

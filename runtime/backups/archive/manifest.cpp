@@ -1,0 +1,221 @@
+#include "runtime/backups/archive/manifest.hpp"
+
+#include <google/protobuf/util/json_util.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/backups/archive/qcow2_file.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/json_depth.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/resource.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using build::refuse;
+namespace fs = std::filesystem;
+
+std::string in_folder_of(const std::string& file, const std::string& name) {
+  return (fs::path(file).parent_path() / name).string();
+}
+
+/// web-data.qcow2: another VM's backup could have that name, too.
+std::string path_of_first_releases(const std::string& file, const std::string& disk) {
+  const fs::path own(file);
+  return in_folder_of(file, own.stem().string() + "-" + disk + own.extension().string());
+}
+
+// ---------------------------------------------------------------- to text
+
+json manifest_json(const manifest::file& f) {
+  return {{"disk", fs::path(f.path).filename().string()},
+          {"disk_bytes", f.disk_bytes},
+          {"id", hex_digits(f.id)},
+          {"bytes", f.bytes},
+          {"sha256", hex_of(f.sha256)}};
+}
+
+json manifest_json(const pb::Nic& nic) {
+  return {{"network", nic.network()}, {"address", nic.address()}, {"mac", hex_of(nic.mac(), ":")}};
+}
+
+// ---------------------------------------------------------------- from text
+
+/// The ordered kind looks through all keys for each new one.
+using unordered = nlohmann::json;
+
+std::string text_at(const unordered& j, const char* key) {
+  const auto it = j.is_object() ? j.find(key) : j.end();
+  return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
+}
+
+std::uint64_t number_at(const unordered& j, const char* key) {
+  const auto it = j.is_object() ? j.find(key) : j.end();
+  return it != j.end() && it->is_number_unsigned() ? it->get<std::uint64_t>() : 0;
+}
+
+std::uint64_t id_at(const unordered& j, const char* key) {
+  const auto text = text_at(j, key);
+  std::uint64_t id = 0;
+  std::from_chars(text.data(), text.data() + text.size(), id, 16);
+  return id;
+}
+
+unordered list_at(const unordered& j, const char* key) {
+  const auto it = j.find(key);
+  return it != j.end() && it->is_array() ? *it : unordered::array();
+}
+
+manifest::file file_in(const unordered& j, std::string path, std::string disk) {
+  return {.disk = std::move(disk),
+          .path = std::move(path),
+          .disk_bytes = number_at(j, "disk_bytes"),
+          .id = id_at(j, "id"),
+          .bytes = number_at(j, "bytes"),
+          .sha256 = bytes_of_hex(text_at(j, "sha256"))};
+}
+
+/// Beside FILE as that is called now, or else as it was called then.
+manifest::file attached_in(const unordered& j, const std::string& own, const std::string& disk) {
+  auto out = file_in(j, path_of_first_releases(own, disk), disk);
+  if (out.id == 0) return out;
+  out.path = path_beside(own, disk, out.id);
+  const auto then = fs::path(text_at(j, "disk")).filename().string();
+  if (!own.empty() && !then.empty() && ::access(out.path.c_str(), F_OK) != 0)
+    out.path = in_folder_of(own, then);
+  return out;
+}
+
+pb::Restored machine_in(const unordered& j) {
+  pb::Restored out;
+  out.set_uuid(uuid_of(text_at(j, "uuid")));
+  for (const auto& one : list_at(j, "nics")) {
+    auto& nic = *out.add_nics();
+    nic.set_network(text_at(one, "network"));
+    nic.set_address(text_at(one, "address"));
+    auto mac = text_at(one, "mac");
+    std::erase(mac, ':');
+    nic.set_mac(bytes_of_hex(mac));
+  }
+  return out;
+}
+
+// ---------------------------------------------------------------- the files
+
+/// A backup of the first releases may have lost a disk to another VM's.
+build::checked check_file_name(const manifest::file& f) {
+  if (f.id != 0 || f.disk.empty() || ::access(manifest_of(f.path).c_str(), F_OK) != 0) return {};
+  return refuse(
+      f.path + " held disk '" + f.disk + "', but the backup of another VM has overwritten it",
+      "`image add NAME FILE` imports only the VM's own disk", errc::conflict);
+}
+
+build::checked check_file(const manifest::file& f) {
+  struct stat info {};
+  if (::stat(f.path.c_str(), &info) != 0) return tl::unexpected(system_error(f.path));
+  const auto first = S_ISREG(info.st_mode) ? read_file(f.path, qcow2_head::bytes)
+                                           : tl::expected<std::string, error>{};
+  if (!first) return tl::unexpected(first.error());
+  const auto head = qcow2_head_of(*first);
+  if (!head)
+    return refuse(f.path + " is not a disk backup",
+                  "`backup create VM FILE` makes one; `image add NAME FILE` takes other disks");
+  if (f.id != head->id || (f.disk_bytes != 0 && f.disk_bytes != head->disk_bytes))
+    return refuse(f.path + " and its manifest belong to different backups",
+                  "the two were made, or copied, at different times: use files of the same "
+                  "backup",
+                  errc::conflict);
+  const auto size = static_cast<std::uint64_t>(info.st_size);
+  if (f.bytes == 0 || f.bytes == size) return check_file_name(f);
+  return refuse(f.path + " has " + std::to_string(size) + " bytes, and had " +
+                    std::to_string(f.bytes) + " when it was made",
+                "it is incomplete: copy it again", errc::conflict);
+}
+
+}  // namespace
+
+std::string manifest_of(const std::string& path) { return path + ".json"; }
+
+std::string path_beside(const std::string& file, const std::string& disk, std::uint64_t id) {
+  const fs::path own(file);
+  return in_folder_of(
+      file, own.stem().string() + "." + disk + "." + hex_digits(id) + own.extension().string());
+}
+
+std::string text_of(const manifest& m) {
+  std::string spec;
+  google::protobuf::util::JsonPrintOptions how;
+  how.preserve_proto_field_names = true;
+  (void)google::protobuf::util::MessageToJsonString(m.spec, &spec, how);
+  json out{{"backup", 1},
+           {"vm", m.spec.name()},
+           {"taken", format_utc(m.taken_ms)},
+           {"frozen", m.frozen},
+           {"uuid", uuid_text(m.had.uuid())},
+           {"nics", json::array()}};
+  for (const auto& nic : m.had.nics()) out["nics"].push_back(manifest_json(nic));
+  out.update(manifest_json(m.files.front()));
+  out["attached"] = json::array();
+  for (const auto& f : m.files) {
+    if (f.disk.empty()) continue;
+    json one{{"name", f.disk}};
+    one.update(manifest_json(f));
+    out["attached"].push_back(std::move(one));
+  }
+  out["spec"] = json::parse(spec);
+  return out.dump(2) + "\n";
+}
+
+tl::expected<manifest, error> read_manifest(const std::string& path) {
+  return parse_manifest(read_file(manifest_of(path)).value_or(""), path);
+}
+
+tl::expected<manifest, error> parse_manifest(std::string_view text, const std::string& path) {
+  const auto j = unordered::parse(nests_too_deeply(text) ? "" : text, nullptr, false);
+  if (!j.is_object() || !j.contains("spec"))
+    return refuse(manifest_of(path) + " is missing, or does not contain the VM's settings",
+                  "`image add NAME FILE` imports only the disk", errc::not_found);
+  manifest out;
+  google::protobuf::util::JsonParseOptions how;
+  how.ignore_unknown_fields = true;  // of a newer program
+  if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
+    return refuse(manifest_of(path) + " does not describe a VM");
+  out.had = machine_in(j);
+  out.files.push_back(file_in(j, path, {}));
+  for (const auto& one : list_at(j, "attached")) {
+    const auto disk = text_at(one, "name");
+    const bool is_there = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
+    if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_there || disk == out.spec.name())
+      return refuse(manifest_of(path) + " has an invalid name for an attached disk");
+    out.files.push_back(attached_in(one, path, disk));
+  }
+  return out;
+}
+
+tl::expected<void, error> check_files(const manifest& m) {
+  for (const auto& f : m.files)
+    if (auto ok = check_file(f); !ok) return ok;
+  return {};
+}
+
+void remove_files_of(const manifest& former, const manifest& now) {
+  for (const auto& f : former.files) {
+    const bool stays =
+        std::ranges::find(now.files, f.path, &manifest::file::path) != now.files.end();
+    if (f.id == 0 || f.disk.empty() || stays) continue;
+    const auto head = qcow2_head_of(read_file(f.path, qcow2_head::bytes).value_or(""));
+    if (head && head->id == f.id) ::unlink(f.path.c_str());
+  }
+}
+
+}  // namespace blixard::repl

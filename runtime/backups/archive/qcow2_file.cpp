@@ -1,0 +1,243 @@
+#include "runtime/backups/archive/qcow2_file.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/check.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint64_t cluster = qcow2_file::cluster_bytes;
+constexpr std::uint64_t entries = cluster / 8;  // of a table
+constexpr std::uint64_t counts = cluster / 2;   // of a refcount block: 16 bits each
+constexpr std::string_view magic = "QFI\xfb";
+constexpr std::size_t header_bytes = 104;
+constexpr std::uint64_t our_extension = 0x426c6978;           // "Blix"
+constexpr std::uint64_t only_here = std::uint64_t{1} << 63U;  // QCOW_OFLAG_COPIED: one use
+
+std::uint64_t parts(std::uint64_t n, std::uint64_t size) { return (n + size - 1) / size; }
+
+void append_big_endian(std::string& out, std::uint64_t value, unsigned bytes) {
+  for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(value >> (shift - 8)));
+}
+
+std::uint64_t big_endian(std::string_view bytes, std::size_t at, std::size_t size) {
+  std::uint64_t value = 0;
+  for (std::size_t i = at; i < at + size; ++i)
+    value = value << 8U | (i < bytes.size() ? static_cast<unsigned char>(bytes[i]) : 0U);
+  return value;
+}
+
+bool is_zero(std::string_view bytes) {
+  return std::ranges::all_of(bytes, [](char c) { return c == '\0'; });
+}
+
+std::uint64_t first_entries(std::uint64_t disk_bytes) {
+  return parts(parts(disk_bytes, cluster), entries);
+}
+
+struct header_facts {
+  std::uint64_t disk_bytes = 0;
+  std::uint64_t id = 0;
+  std::uint64_t first_at = 0;   // cluster of the L1 table
+  std::uint64_t counts_at = 0;  // of the refcount table
+  std::uint64_t counts_clusters = 0;
+};
+
+std::string header_of(const header_facts& at) {
+  std::string header{magic};
+  constexpr unsigned cluster_bits = 16;
+  append_big_endian(header, 3, 4);  // version
+  append_big_endian(header, 0, 8);  // no backing file
+  append_big_endian(header, 0, 4);
+  append_big_endian(header, cluster_bits, 4);
+  append_big_endian(header, at.disk_bytes, 8);
+  append_big_endian(header, 0, 4);  // not encrypted
+  append_big_endian(header, first_entries(at.disk_bytes), 4);
+  append_big_endian(header, at.first_at * cluster, 8);
+  append_big_endian(header, at.counts_at * cluster, 8);
+  append_big_endian(header, at.counts_clusters, 4);
+  append_big_endian(header, 0, 4);  // no snapshots inside
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 0, 8);  // no features
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 0, 8);
+  append_big_endian(header, 4, 4);  // counts of 2^4 bits
+  append_big_endian(header, header_bytes, 4);
+  append_big_endian(header, our_extension, 4);
+  append_big_endian(header, sizeof at.id, 4);
+  append_big_endian(header, at.id, sizeof at.id);
+  header.resize(cluster);  // zeroes end the extensions
+  return header;
+}
+
+/// Every cluster of the file is used once, those of the counts themselves included.
+struct refcounts {
+  explicit refcounts(std::uint64_t other_clusters) {
+    for (std::uint64_t before = UINT64_MAX; before != blocks;) {
+      before = blocks;
+      table_clusters = std::max<std::uint64_t>(1, parts(blocks, entries));
+      all = other_clusters + blocks + table_clusters;
+      blocks = parts(all, counts);
+    }
+  }
+  std::uint64_t blocks = 0;
+  std::uint64_t table_clusters = 0;
+  std::uint64_t all = 0;  // clusters of the file
+};
+
+std::string refcount_block(std::uint64_t block, std::uint64_t all) {
+  std::string bytes;
+  for (std::uint64_t i = 0; i < counts; ++i)
+    append_big_endian(bytes, block * counts + i < all ? 1 : 0, 2);
+  return bytes;
+}
+
+/// Cluster `n` of a table whose entries are entry_of(place), asked for in ascending order.
+template <class Entry>
+std::string part_of_table(std::uint64_t n, const Entry& entry_of) {
+  std::string bytes;
+  for (std::uint64_t i = 0; i < entries; ++i)
+    append_big_endian(bytes, entry_of(n * entries + i), 8);
+  return bytes;
+}
+
+}  // namespace
+
+qcow2_file::done qcow2_file::write(std::uint64_t at, std::string_view bytes) {
+  return file_.write(at * cluster, bytes);
+}
+
+qcow2_file::done qcow2_file::put(std::uint64_t offset, std::string_view data) {
+  CHECK_EQ(offset % cluster, std::uint64_t{0});
+  for (; !data.empty(); offset += cluster) {
+    const auto block = data.substr(0, cluster);
+    data.remove_prefix(block.size());
+    if (is_zero(block)) continue;
+    auto& table = tables_[offset / cluster / entries];
+    table.resize(entries);
+    table[offset / cluster % entries] = next_ * cluster | only_here;
+    if (auto written = write(next_++, block); !written) return written;
+  }
+  return {};
+}
+
+qcow2_file::done qcow2_file::write_table(const std::vector<std::uint64_t>& values,
+                                         std::uint64_t& at) {
+  std::string bytes;
+  for (const auto value : values) append_big_endian(bytes, value, 8);
+  bytes.resize(parts(std::max<std::size_t>(bytes.size(), 1), cluster) * cluster);
+  at = next_;
+  next_ += bytes.size() / cluster;
+  return write(at, bytes);
+}
+
+qcow2_file::done qcow2_file::write_counts(std::uint64_t& table, std::uint64_t& table_clusters) {
+  const refcounts needed(next_);
+  table_clusters = needed.table_clusters;
+  std::vector<std::uint64_t> where;
+  for (std::uint64_t block = 0; block < needed.blocks; ++block) {
+    where.push_back(next_ * cluster);
+    if (auto written = write(next_++, refcount_block(block, needed.all)); !written) return written;
+  }
+  auto written = write_table(where, table);
+  CHECK_EQ(next_, needed.all);
+  return written;
+}
+
+qcow2_file::done qcow2_file::end(std::uint64_t disk_bytes) {
+  std::vector<std::uint64_t> first(first_entries(disk_bytes));
+  for (const auto& [place, table] : tables_) {
+    std::uint64_t at = 0;
+    if (auto written = write_table(table, at); !written) return written;
+    first[place] = at * cluster | only_here;
+  }
+  std::uint64_t first_at = 0;
+  std::uint64_t counts_at = 0;
+  std::uint64_t counts_clusters = 0;
+  if (auto written = write_table(first, first_at); !written) return written;
+  if (auto written = write_counts(counts_at, counts_clusters); !written) return written;
+  const auto header = header_of({.disk_bytes = disk_bytes,
+                                 .id = id_,
+                                 .first_at = first_at,
+                                 .counts_at = counts_at,
+                                 .counts_clusters = counts_clusters});
+  if (auto written = write(0, header); !written) return written;
+  return file_.end();
+}
+
+// ---------------------------------------------------------------- from its first byte on
+
+void qcow2_layout::add_data(std::uint64_t begin, std::uint64_t end) {
+  join({begin / cluster, parts(std::min(end, disk_bytes_), cluster)});
+  while (runs_.size() > runs_max) {
+    gap_max_ = 2 * gap_max_ + 1;
+    for (const auto& one : std::exchange(runs_, {})) join(one);
+  }
+}
+
+void qcow2_layout::join(run next) {
+  if (next.begin >= next.end) return;
+  if (runs_.empty() || next.begin > runs_.back().end + gap_max_) return runs_.push_back(next);
+  runs_.back().end = std::max(runs_.back().end, next.end);
+}
+
+void qcow2_layout::close() {
+  std::uint64_t data = 0;
+  for (const auto& one : runs_) {
+    data += one.end - one.begin;
+    for (auto table = one.begin / entries; table * entries < one.end; ++table)
+      if (tables_.empty() || tables_.back() != table) tables_.push_back(table);
+  }
+  const auto first_clusters =
+      std::max<std::uint64_t>(1, parts(first_entries(disk_bytes_), entries));
+  const refcounts needed(1 + first_clusters + tables_.size() + data);
+  counts_at_ = 1 + first_clusters;
+  blocks_at_ = counts_at_ + needed.table_clusters;
+  tables_at_ = blocks_at_ + needed.blocks;
+  data_at_ = tables_at_ + tables_.size();
+  placed_ = data_at_;
+  all_ = needed.all;
+}
+
+std::string qcow2_layout::next_of_head() {
+  if (next_ == data_at_) return {};
+  const auto at = next_++;
+  if (at == 0) return header_of({disk_bytes_, id_, 1, counts_at_, blocks_at_ - counts_at_});
+  if (at < counts_at_)
+    return part_of_table(at - 1, [this](std::uint64_t place) -> std::uint64_t {
+      const auto found = std::ranges::lower_bound(tables_, place);
+      if (found == tables_.end() || *found != place) return 0;
+      return (tables_at_ + static_cast<std::uint64_t>(found - tables_.begin())) * cluster |
+             only_here;
+    });
+  if (at < blocks_at_)
+    return part_of_table(at - counts_at_, [this](std::uint64_t block) {
+      return blocks_at_ + block < tables_at_ ? (blocks_at_ + block) * cluster : 0;
+    });
+  if (at < tables_at_) return refcount_block(at - blocks_at_, all_);
+  return part_of_table(tables_[at - tables_at_], [this](std::uint64_t place) {
+    while (run_ < runs_.size() && runs_[run_].end <= place) ++run_;
+    return run_ < runs_.size() && runs_[run_].begin <= place ? placed_++ * cluster | only_here : 0;
+  });
+}
+
+std::optional<qcow2_head> qcow2_head_of(std::string_view first) {
+  constexpr std::size_t disk_bytes_at = 24;
+  constexpr std::size_t header_bytes_at = 100;
+  if (!first.starts_with(magic) || first.size() < header_bytes) return std::nullopt;
+  qcow2_head out{.disk_bytes = big_endian(first, disk_bytes_at, 8)};
+  if (big_endian(first, 4, 4) < 3) return out;  // without extensions
+  for (std::size_t at = big_endian(first, header_bytes_at, 4); at + 8 <= first.size();) {
+    const auto kind = big_endian(first, at, 4);
+    const auto size = big_endian(first, at + 4, 4);
+    if (kind == 0) break;
+    if (kind == our_extension && size == sizeof out.id) out.id = big_endian(first, at + 8, 8);
+    at += 8 + (size + 7) / 8 * 8;
+  }
+  return out;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,166 @@
+#include "runtime/backups/archive/restore_plan.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_job.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// The addresses that somebody gives take the place of those that it had.
+build::checked take_addresses(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
+  if (wishes.addresses().empty()) return {};
+  auto& spec = *create.mutable_spec();
+  if (spec.nics().empty()) spec.add_nics();
+  if (wishes.addresses_size() > spec.nics_size())
+    return build::refuse("--ip is given more often than the VM has networks");
+  for (auto& nic : *spec.mutable_nics()) nic.clear_address();
+  for (int n = 0; n < wishes.addresses_size(); ++n)
+    spec.mutable_nics(n)->set_address(wishes.addresses(n));
+  create.mutable_restored()->add_insists(pb::VmSpec::kNicsFieldNumber);
+  return {};
+}
+
+void take_ports(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
+  if (wishes.ports().empty()) return;
+  create.mutable_spec()->clear_ports();
+  for (const auto& wanted : wishes.ports()) {
+    auto& port = *create.mutable_spec()->add_ports();
+    port.set_host(wanted.host());
+    port.set_guest(wanted.guest());
+  }
+  create.mutable_restored()->add_insists(pb::VmSpec::kPortsFieldNumber);
+}
+
+// ---------------------------------------------------------------- what it does without
+
+template <class Wanted, class Given, class Same, class Name>
+void add_missing(some_names& to, const Wanted& wanted, const Given& given, Same&& same,
+                 Name&& name) {
+  for (const auto& one : wanted)
+    if (std::ranges::none_of(given, [&](const auto& other) { return same(one, other); }))
+      to.add(name(one));
+}
+
+/// What others have by now, as a note; empty: nothing. `is`: the VM as it will be.
+std::string left_out(const pb::VmCreate& wanted, const pb::Vm& is) {
+  const auto& spec = wanted.spec();
+  some_names lost;
+  const auto same_port = [](const auto& a, const auto& b) { return a.host() == b.host(); };
+  add_missing(lost, spec.publish(), is.spec().publish(), same_port,
+              [](const auto& p) { return "published port " + std::to_string(p.host()); });
+  add_missing(lost, spec.ports(), is.spec().ports(), same_port,
+              [](const auto& p) { return "forwarded port " + std::to_string(p.host()); });
+  const bool insists =
+      std::ranges::find(wanted.restored().insists(), pb::VmSpec::kNicsFieldNumber) !=
+      wanted.restored().insists().end();
+  for (int n = 0; n < std::min(spec.nics_size(), is.spec().nics_size()); ++n)
+    if (const auto& mac = spec.nics(n).mac(); mac != is.spec().nics(n).mac())
+      lost.add("MAC address " + hex_of(mac, ":"));
+  if (spec.uuid() != is.spec().uuid()) lost.add("UUID");
+  std::string out;
+  if (!lost.empty()) out = "restored without its " + lost.text() + ": now in use elsewhere";
+  const auto gone = [&out](const char* what, const auto& had, const auto& has, const char* why) {
+    some_names names;
+    add_missing(
+        names, had, has, [](const auto& a, const auto& b) { return a.empty() || a == b; },
+        [what](const std::string& name) { return what + name; });
+    if (!names.empty())
+      out += (out.empty() ? "restored without its " : "; without its ") + names.text() + why;
+  };
+  gone("CD ", spec.cdroms(), is.spec().cdroms(), ": there is no such image");
+  gone("device ", spec.devices(), is.spec().devices(), ": not free on any node");
+  some_names moved;
+  const auto add_moved = [&](const auto& nics) {
+    add_missing(
+        moved, nics, is.nics(),
+        [](const auto& a, const auto& b) {
+          return !parse_ipv4(a.address()) || a.address() == b.address();
+        },
+        [](const auto& nic) { return "address " + nic.address(); });
+  };
+  if (!insists) add_moved(wanted.restored().nics());
+  if (!insists && wanted.restored().nics().empty()) add_moved(spec.nics());  // an older backup
+  if (!moved.empty())
+    out += std::string{out.empty() ? "" : "; "} + "another VM now has its " + moved.text() +
+           ": it gets a new one";
+  if (!spec.first_boot().user_data().empty() && is.spec().first_boot().user_data().empty())
+    out += std::string{out.empty() ? "" : "; "} +
+           "it is a new machine, separate from the original VM, " +
+           "and its user data is not run again";
+  return out;
+}
+
+/// Of the disks that cannot have their names.
+void add_renamed(std::string& note, const pb::Image& image, const pb::Vm& is) {
+  for (int i = 1; i < image.files_size() && i < is.disks_size(); ++i)
+    if (const auto& wanted = image.files(i).disk(); is.disks(i).name() != wanted)
+      note += (note.empty() ? "" : "; ") + std::string{"the disk name "} + wanted +
+              " is taken: the restored disk is called " + is.disks(i).name();
+}
+
+/// The number may be that of another node in this cluster, or of none.
+void add_unpinned(std::string& note, const pb::VmSpec& had) {
+  if (had.placement().node() == 0) return;
+  note += (note.empty() ? "" : "; ") + std::string{"it was pinned to node "} +
+          std::to_string(had.placement().node()) + ": now it may run on any node";
+}
+
+}  // namespace
+
+tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWishes& wishes) {
+  pb::VmCreate out;
+  auto& spec = *out.mutable_spec();
+  spec = m.spec;
+  *out.mutable_restored() = m.had;
+  if (!wishes.name().empty()) spec.set_name(wishes.name());
+  if (!is_dns_label(spec.name()))
+    return build::refuse(build::quoted(spec.name()) + " is not a name", label_hint(spec.name()));
+  spec.set_desired(wishes.stopped() ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
+  spec.mutable_placement()->clear_node();
+  if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
+    spec.mutable_placement()->clear_strategy();
+  spec.clear_attached_bytes();
+  if (wishes.no_publish()) spec.clear_publish();
+  take_ports(wishes, out);
+  return take_addresses(wishes, out).map([&] { return out; });
+}
+
+pb::Image image_of(const manifest& m, const std::string& name, const std::string& vm) {
+  pb::Image out;
+  out.set_name(name);
+  out.set_passing(true);
+  const bool is_another = vm != m.spec.name();
+  for (const auto& f : m.files) {
+    auto& file = *out.add_files();
+    file.set_hash(f.sha256.size() == sha256::bytes ? f.sha256 : std::string(sha256::bytes, '?'));
+    file.set_disk_bytes(f.disk_bytes);
+    file.set_format("qcow2");
+    // Names of disks are one VM's: that of which this is a copy may be there.
+    const bool is_nameless = f.disk.empty() || f.disk == firmware_disk_name;
+    file.set_disk(is_nameless || !is_another ? f.disk : f.disk + "-" + vm);
+  }
+  return out;
+}
+
+std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb::Image& image,
+                         const pb::Vm* is) {
+  std::string note;
+  if (is != nullptr) {
+    note = left_out(wanted, *is);
+    add_renamed(note, image, *is);
+  }
+  add_unpinned(note, m.spec);
+  if (is_job(m.spec))
+    note += (note.empty() ? "" : "; ") + std::string{"it had --ttl or --on-exit: now it stays"};
+  return note;
+}
+
+}  // namespace blixard::repl

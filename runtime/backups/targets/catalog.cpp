@@ -1,0 +1,154 @@
+#include "runtime/backups/targets/catalog.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::backups {
+namespace {
+
+store catalog_of(const backup_target& target, const restic_options& options) {
+  return {target, "clusters/catalog", options};
+}
+
+/// What it means that the catalog is missing.
+failure of_target(failure f, const backup_target& target) {
+  if (f.cause != trouble::no_store) return f;
+  const bool is_s3 = target.is == backup_target::kind::s3;
+  f.message = "the target " + target.url + (is_s3 ? " is empty" : " is empty, or not mounted");
+  f.hint = is_s3 ? "check its name" : "check its name, and mount it on every node";
+  return f;
+}
+
+/// Nothing: the tags are not ours. The path is TENANT/VM.ID or clusters/ID, and leads nowhere else.
+std::optional<pb::BackupStore> store_in(const tagged& entry, const backup_target& target) {
+  const auto path = entry.value("store");
+  const auto slash = path.find('/');
+  if (slash == std::string::npos) return std::nullopt;
+  const auto dot = path.find('.', slash);
+  pb::BackupStore out;
+  if (dot != std::string::npos) {
+    out.set_tenant(path.substr(0, slash));
+    out.set_vm(path.substr(slash + 1, dot - slash - 1));
+  }
+  if (!is_dns_label(path.substr(0, slash)) ||
+      (dot != std::string::npos && !is_dns_label(out.vm())) ||
+      !is_dns_label(path.substr((dot == std::string::npos ? slash : dot) + 1)))
+    return std::nullopt;
+  const auto digits = entry.value("cluster");
+  std::uint64_t cluster = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), cluster, 16);
+  out.set_url(target.url);
+  out.set_path(path);
+  out.set_cluster(cluster);
+  out.set_since_ms(static_cast<std::int64_t>(entry.number("since")));
+  return out;
+}
+
+/// `with_emptied`: also those that have lost their last backup.
+tl::expected<std::vector<pb::BackupStore>, failure> stores_of(const backup_target& target,
+                                                              bool with_emptied,
+                                                              const restic_options& options) {
+  auto entries = catalog_of(target, options).snapshots();
+  if (!entries) return tl::unexpected(of_target(entries.error(), target));
+  std::ranges::stable_sort(*entries, {}, [](const tagged& e) { return e.number("since"); });
+  std::map<std::string, pb::BackupStore> by_path;
+  for (const auto& entry : *entries) {
+    const auto one = store_in(entry, target);
+    if (!one) continue;
+    if (!entry.has("emptied"))
+      by_path.emplace(one->path(), *one);
+    else if (!with_emptied)
+      by_path.erase(one->path());
+  }
+  std::vector<pb::BackupStore> out;
+  out.reserve(by_path.size());
+  for (auto& [path, one] : by_path) out.push_back(std::move(one));
+  return out;
+}
+
+}  // namespace
+
+tl::expected<bool, failure> contact(const backup_target& target, bool may_create,
+                                    const restic_options& options) {
+  const auto catalog = catalog_of(target, options);
+  const auto noted = catalog.note({"contact"});
+  if (noted) return false;
+  if (noted.error().cause != trouble::no_store || !may_create)
+    return tl::unexpected(of_target(noted.error(), target));
+  std::error_code unknown;
+  if (target.is == backup_target::kind::folder &&
+      !std::filesystem::is_directory(target.path, unknown))
+    return tl::unexpected(
+        failure{make_error(errc::not_found, "the folder " + target.path + " is not there",
+                           "mount it on every node, or create it"),
+                trouble::no_store});
+  return catalog.create().map([] { return true; });
+}
+
+store::done announce(const backup_target& target, const pb::BackupStore& which, bool has_backups,
+                     const restic_options& options) {
+  return catalog_of(target, options)
+      .note({"store=" + which.path(), "cluster=" + hex_digits(which.cluster()),
+             "since=" + std::to_string(unix_time_ms()), has_backups ? "used" : "emptied"})
+      .map_error([&](failure f) { return of_target(std::move(f), target); });
+}
+
+tl::expected<std::vector<pb::BackupStore>, failure> list_stores(const backup_target& target,
+                                                                const restic_options& options) {
+  return stores_of(target, false, options);
+}
+
+tl::expected<std::vector<pb::StoredBackup>, failure> backups_of(const backup_target& target,
+                                                                std::string_view tenant,
+                                                                std::string_view vm,
+                                                                const restic_options& options) {
+  const auto stores = stores_of(target, true, options);
+  if (!stores) return tl::unexpected(stores.error());
+  std::vector<pb::StoredBackup> out;
+  std::optional<failure> damage;
+  for (const auto& one : *stores) {
+    if (one.tenant() != tenant || one.vm() != vm) continue;
+    auto found = store{target, one.path(), options}.list();
+    if (!found) {
+      if (found.error().cause == trouble::damaged)
+        damage = found.error();
+      else if (found.error().cause != trouble::no_store)  // named, and never made
+        return tl::unexpected(found.error());
+      continue;
+    }
+    for (auto& backup : *found) {
+      *backup.mutable_store() = one;
+      out.push_back(std::move(backup));
+    }
+  }
+  if (out.empty() && damage) return tl::unexpected(*damage);
+  std::ranges::stable_sort(out, {}, &pb::StoredBackup::taken_ms);
+  return out;
+}
+
+bool was_taken(const pb::StoredBackup& backup, std::string_view time) {
+  std::string begin{time};
+  std::ranges::replace(begin, 'T', ' ');
+  return format_utc(backup.taken_ms()).starts_with(begin);
+}
+
+tl::expected<pb::StoredBackup, error> find_backup(const std::vector<pb::StoredBackup>& all,
+                                                  std::string_view time) {
+  const auto it = std::find_if(all.rbegin(), all.rend(), [time](const pb::StoredBackup& b) {
+    return b.good() && was_taken(b, time);
+  });
+  if (it != all.rend()) return *it;
+  return tl::unexpected(make_error(
+      errc::not_found, time.empty() ? "there is no good backup" : "no good backup was taken then",
+      "see `backup list`"));
+}
+
+}  // namespace blixard::backups

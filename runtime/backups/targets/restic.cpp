@@ -1,0 +1,361 @@
+#include "runtime/backups/targets/restic.hpp"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <thread>
+#include <utility>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::backups {
+namespace {
+
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr int look_every_ms = 100;
+constexpr std::size_t errors_max_bytes = 64 * std::size_t{1024};  // the first ones count
+constexpr auto tell_every = 250ms;
+constexpr auto cleans_up_within = 3s;
+/// What waits for a dead NFS server may not even die.
+constexpr auto dies_within = 5s;
+
+/// Its descriptors.
+enum slot : std::uint8_t {
+  in,
+  out,
+  err,
+  passphrase,
+  s3_keys,
+  authority,
+  ssh_key,
+  hosts,
+  lease,
+  slots
+};
+
+std::string path_of(slot s) { return "/dev/fd/" + std::to_string(s); }
+
+/// Not a pipe: it can be read twice, and `ssh` does that.
+unique_fd in_memory(const std::string& text) {
+  unique_fd fd{::memfd_create("restic", MFD_CLOEXEC)};
+  const bool is_there = fd && ::fchmod(fd.get(), 0600) == 0 &&
+                        ::pwrite(fd.get(), text.data(), text.size(), 0) == std::ssize(text);
+  return is_there ? std::move(fd) : unique_fd{};
+}
+
+/// `ssh` closes what it inherits, so it reads the files of its parent, restic. It reads no settings
+/// and no keys of the user, and asks nobody. Its errors come to us directly: restic may exit before
+/// it has passed them on.
+std::string ssh_command(const backup_target& t) {
+  const auto of_restic = [](slot s) { return "/proc/$PPID/fd/" + std::to_string(s); };
+  auto host = t.host;
+  std::erase_if(host, [](char c) { return c == '[' || c == ']'; });
+  return "/bin/sh -c 'exec " + find_program("ssh") + " -F none -i " + of_restic(ssh_key) +
+         " -o UserKnownHostsFile=" + of_restic(hosts) +
+         " -o GlobalKnownHostsFile=none -o StrictHostKeyChecking=yes -o UpdateHostKeys=no"
+         " -o IdentitiesOnly=yes -o BatchMode=yes -o ConnectTimeout=20 -o ServerAliveInterval=15"
+         " -p " +
+         (t.port.empty() ? "22" : t.port) + " -l " + t.user + " -s " + host + " sftp 2>" +
+         of_restic(err) + "'";
+}
+
+/// Seconds, as `read -t` takes them. With 0 it would not read.
+std::string lease_text(const restic_options& options) {
+  const auto left = std::clamp<std::chrono::milliseconds>(options.lease_left(), 1ms, 1h).count();
+  return std::to_string(left / 1000) + "." + std::to_string(1000 + left % 1000).substr(1);
+}
+
+/// The watchdog is there before the program is. It ends their group of processes when it hears
+/// nothing in time, and when we hang up.
+std::vector<std::string> watchdog_before(const restic_options& options) {
+  const auto fd = std::to_string(lease);
+  return {find_program("bash"), "--norc", "-c",
+          R"({ left=$0; while read -r -t "$left" left; do :; done; kill -KILL 0; } <&)" + fd +
+              R"( &>/dev/null & exec "$@" )" + fd + "<&-",
+          lease_text(options)};
+}
+
+std::vector<std::string> arguments(const backup_target& t, const std::string& path,
+                                   const restic_call& call, const restic_options& options) {
+  std::vector<std::string> all{find_program("restic"), "--no-cache",      "--repo",
+                               repository_of(t, path), "--password-file", path_of(passphrase)};
+  const auto add = [&all](const char* flag, const std::string& value) {
+    all.insert(all.end(), {flag, value});
+  };
+  if (t.is == backup_target::kind::sftp) add("-o", "sftp.command=" + ssh_command(t));
+  if (t.is == backup_target::kind::s3) {
+    if (!t.region.empty()) add("-o", "s3.region=" + t.region);
+    if (!t.authority.empty()) add("--cacert", path_of(authority));
+    add("-o", "s3.layout=default");  // it would look, in three requests
+  }
+  if (options.upload_kib != 0) add("--limit-upload", std::to_string(options.upload_kib));
+  all.insert(all.end(), call.words.begin(), call.words.end());
+  if (!options.lease_left) return in_background(all);
+  auto watched = watchdog_before(options);
+  watched.insert(watched.end(), all.begin(), all.end());
+  return in_background(watched);
+}
+
+/// In a session of its own, without a terminal. 0: it was not started, see errno.
+pid_t start(const std::vector<std::string>& argv, const std::string& folder,
+            const std::array<int, slots>& files) {
+  const std::vector<std::string> environment{"PATH=/usr/bin:/bin", "LC_ALL=C.UTF-8", "GOMAXPROCS=1",
+                                             "RESTIC_PROGRESS_FPS=1",
+                                             "AWS_SHARED_CREDENTIALS_FILE=" + path_of(s3_keys)};
+  posix_spawn_file_actions_t actions;
+  posix_spawnattr_t how;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawnattr_init(&how);
+  std::array<unique_fd, slots> above;  // none is in the place of another
+  for (std::size_t i = 0; i < slots; ++i) {
+    above[i] = unique_fd{::fcntl(files[i], F_DUPFD_CLOEXEC, int{slots})};
+    posix_spawn_file_actions_adddup2(&actions, above[i].get(), static_cast<int>(i));
+  }
+  posix_spawn_file_actions_addclosefrom_np(&actions, slots);
+  posix_spawn_file_actions_addchdir_np(&actions, folder.empty() ? "/" : folder.c_str());
+  sigset_t set;
+  sigemptyset(&set);
+  posix_spawnattr_setsigmask(&how, &set);
+  sigaddset(&set, SIGPIPE);
+  sigaddset(&set, SIGINT);
+  posix_spawnattr_setsigdefault(&how, &set);
+  posix_spawnattr_setflags(&how,
+                           POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSID);
+  pid_t pid = 0;
+  const int failed = std::ranges::all_of(above, [](const unique_fd& fd) { return fd.get() >= 0; })
+                         ? ::posix_spawn(&pid, argv[0].c_str(), &actions, &how,
+                                         pointers_to(argv).data(), pointers_to(environment).data())
+                         : EMFILE;
+  posix_spawnattr_destroy(&how);
+  posix_spawn_file_actions_destroy(&actions);
+  errno = failed;
+  return failed == 0 ? pid : 0;
+}
+
+/// A restic that runs: hears it out, or ends it.
+class child {
+ public:
+  child(pid_t pid, std::array<unique_fd, 2> heard, unique_fd watchdog, const restic_call& call,
+        const restic_options& options)
+      : pid_(pid),
+        pipes_(std::move(heard)),
+        watchdog_(std::move(watchdog)),
+        call_(call),
+        options_(options) {}
+
+  /// The diagnosis is valid as long as this is.
+  tl::expected<std::string, diagnosis> wait() {
+    while (!has_ended()) {
+      if (!hear(look_every_ms) && !pipes_[1]) std::this_thread::sleep_for(2ms);
+      if (const auto why = reason_to_end()) {
+        end(why->cause != trouble::stopped);
+        return tl::unexpected(*why);
+      }
+      tell_watchdog();
+    }
+    while (hear(0)) {
+    }
+    if (const auto why = too_much()) return tl::unexpected(*why);
+    if (WIFEXITED(*status_) && WEXITSTATUS(*status_) == 0) return output_ + line_;
+    if (WIFSIGNALED(*status_))
+      return tl::unexpected(
+          diagnosis{trouble::other, "it was killed, by another process or for lack of memory"});
+    return tl::unexpected(diagnose(errors_));
+  }
+
+ private:
+  bool has_ended() {
+    if (int status = 0; !status_ && ::waitpid(pid_, &status, WNOHANG) == pid_) status_ = status;
+    return status_.has_value();
+  }
+
+  /// What does not fit into the pipe is lost, and the lease is shorter by that.
+  void tell_watchdog() {
+    if (!options_.lease_left || steady::now() - told_ < tell_every) return;
+    told_ = steady::now();
+    const auto line = lease_text(options_) + "\n";
+    [[maybe_unused]] const auto written = ::write(watchdog_.get(), line.data(), line.size());
+  }
+
+  /// False: it has said nothing for so long.
+  bool hear(int wait_ms) {
+    if (!pipes_[0] && !pipes_[1]) return false;
+    std::array<pollfd, 2> on{{{pipes_[0].get(), POLLIN, 0}, {pipes_[1].get(), POLLIN, 0}}};
+    if (::poll(on.data(), on.size(), wait_ms) <= 0) return false;
+    std::array<char, 16384> block{};
+    for (std::size_t i = 0; i < on.size(); ++i) {
+      if (on[i].revents == 0) continue;
+      const auto n = ::read(on[i].fd, block.data(), block.size());
+      const std::string_view text{block.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0))};
+      if (text.empty()) pipes_[i].reset();
+      if (i == 0) take_output(text);
+      if (i == 1 && errors_.size() < errors_max_bytes) errors_ += text;
+    }
+    return true;
+  }
+
+  void take_output(std::string_view text) {
+    for (const char c : text) {
+      line_ += c;
+      if (c != '\n') continue;
+      if (line_.starts_with(R"({"message_type":"status")"))
+        take_status(nlohmann::json::parse(line_, nullptr, false));
+      else if (line_.starts_with('[') && line_.find("% ") < line_.find('"'))
+        take_bar(line_.substr(line_.find(']') + 1));
+      else
+        output_ += line_;
+      line_.clear();
+    }
+  }
+
+  void take_status(const nlohmann::json& status) {
+    if (status.is_object())
+      advance(status.value("bytes_done", std::uint64_t{0}),
+              status.value("total_bytes", std::uint64_t{0}));
+  }
+
+  /// "[0:07] 12.50%  1 / 8 packs", without its time.
+  void take_bar(std::string bar) {
+    if (bar != bar_) advanced_ = steady::now();
+    bar_ = std::move(bar);
+  }
+
+  void advance(std::uint64_t done, std::uint64_t total) {
+    if (std::exchange(done_, done) == done) return;
+    advanced_ = steady::now();
+    if (options_.progress) options_.progress(done, total);
+  }
+
+  std::optional<diagnosis> too_much() {
+    if (struct stat info{}; call_.output >= 0 && ::fstat(call_.output, &info) == 0)
+      advance(static_cast<std::uint64_t>(info.st_size), 0);
+    const auto bytes = call_.output >= 0 ? done_ : output_.size() + line_.size();
+    if (bytes <= call_.output_max_bytes) return std::nullopt;
+    return diagnosis{trouble::other, "it gives more than was expected"};
+  }
+
+  std::optional<diagnosis> reason_to_end() {
+    if (options_.goes_on && !options_.goes_on()) return diagnosis{trouble::stopped};
+    if (const auto why = too_much()) return why;
+    const auto found = diagnose(errors_);
+    if (is_final(found.cause)) return found;
+    if (steady::now() - advanced_ < call_.patience) return std::nullopt;
+    return found.cause == trouble::other ? diagnosis{trouble::stalled} : found;
+  }
+
+  /// `may_clean_up`: it removes its lock first. Who has lost the right to write does not even that.
+  void end(bool may_clean_up) {
+    const auto tell = [this](int signal, steady::duration patience) {
+      if (!has_ended()) ::kill(signal == SIGKILL ? -pid_ : pid_, signal);
+      for (const auto until = steady::now() + patience; !has_ended() && steady::now() < until;)
+        std::this_thread::sleep_for(5ms);
+    };
+    if (may_clean_up) tell(SIGINT, cleans_up_within);
+    tell(SIGKILL, dies_within);
+  }
+
+  const pid_t pid_;
+  std::array<unique_fd, 2> pipes_;  // its output and its errors, while they are open
+  unique_fd watchdog_;
+  const restic_call& call_;
+  const restic_options& options_;
+  std::optional<int> status_;
+  std::string output_;
+  std::string line_;  // that has begun
+  std::string errors_;
+  std::string bar_;
+  std::uint64_t done_ = 0;
+  steady::time_point advanced_ = steady::now();
+  steady::time_point told_ = steady::now();
+};
+
+struct pipe_ends {
+  pipe_ends() {
+    if (std::array<int, 2> fds{}; ::pipe2(fds.data(), O_CLOEXEC) == 0) {
+      heard = unique_fd{fds[0]};
+      said = unique_fd{fds[1]};
+    }
+  }
+  unique_fd heard;
+  unique_fd said;
+};
+
+}  // namespace
+
+std::vector<std::string> in_background(const std::vector<std::string>& argv) {
+  std::vector<std::string> all{find_program("setpriv"), "--pdeathsig", "KILL",
+                               find_program("nice"),    "-n",          "10"};
+  all.insert(all.end(), argv.begin(), argv.end());
+  return all;
+}
+
+std::string repository_of(const backup_target& target, const std::string& path) {
+  const auto server = target.host + (target.port.empty() ? "" : ":" + target.port);
+  auto folder = target.path + "/" + path;
+  switch (target.is) {
+    case backup_target::kind::s3:
+      return (target.tls ? "s3:https://" : "s3:http://") + server + folder;
+    case backup_target::kind::sftp:
+      return "sftp://" + target.user + "@" + server + "/" + folder;
+    case backup_target::kind::folder:
+      break;
+  }
+  return folder;
+}
+
+tl::expected<std::string, failure> run_restic(const backup_target& target, const std::string& path,
+                                              const restic_call& call,
+                                              const restic_options& options) {
+  const auto fail = [&](const diagnosis& why) {
+    return tl::unexpected(failure_of(why, target, path));
+  };
+  if (find_program("restic").empty()) return fail({trouble::not_installed, "restic"});
+  if (target.is == backup_target::kind::sftp && find_program("ssh").empty())
+    return fail({trouble::not_installed, "ssh"});
+  if (target.is == backup_target::kind::s3 &&
+      (target.access_key.empty() || target.secret_key.empty()))
+    return fail({trouble::keys_refused});  // it would ask a cloud's metadata address
+  if (options.goes_on && !options.goes_on()) return fail({trouble::stopped});
+  const std::array given{in_memory(call.input),
+                         in_memory(target.passphrase),
+                         in_memory("[default]\naws_access_key_id=" + target.access_key +
+                                   "\naws_secret_access_key=" + target.secret_key + "\n"),
+                         in_memory(target.authority),
+                         in_memory(target.ssh_key),
+                         in_memory(target.known_hosts)};
+  pipe_ends output;
+  pipe_ends errors;
+  pipe_ends watchdog;  // its other end stays open here, so that no write raises SIGPIPE
+  (void)::fcntl(watchdog.said.get(), F_SETFL, O_NONBLOCK);
+  const pid_t pid = start(arguments(target, path, call, options), call.folder,
+                          {given[0].get(), call.output >= 0 ? call.output : output.said.get(),
+                           errors.said.get(), given[1].get(), given[2].get(), given[3].get(),
+                           given[4].get(), given[5].get(), watchdog.heard.get()});
+  if (pid == 0) return fail({trouble::other, "it could not be started: " + system_text()});
+  output.said.reset();
+  errors.said.reset();
+  child running{pid,
+                {std::move(output.heard), std::move(errors.heard)},
+                std::move(watchdog.said),
+                call,
+                options};
+  auto said = running.wait();
+  if (!said) return fail(said.error());
+  return std::move(*said);
+}
+
+}  // namespace blixard::backups

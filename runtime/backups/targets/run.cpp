@@ -1,0 +1,327 @@
+#include "runtime/backups/targets/run.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/retention.hpp"
+#include "messages/domain/vm_pending.hpp"
+#include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/packing.hpp"
+#include "runtime/backups/targets/store.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
+
+namespace blixard::backups {
+namespace {
+
+namespace fs = std::filesystem;
+
+pb::RunEnd end_of(const checked& done, pb::RunEnd end) {
+  if (done) return end;
+  end.set_error(static_cast<std::uint32_t>(done.error().code));
+  end.set_said(done.error().message + (done.error().hint.empty() ? "" : "; " + done.error().hint));
+  return end;
+}
+
+checked as_checked(const store::done& done) {
+  return done ? checked{} : checked{tl::unexpected<error>(done.error())};
+}
+
+class backup_run {
+ public:
+  backup_run(const assignment& work, const workplace& here, backup_target target,
+             const watcher& watch, const std::function<bool()>& goes_on)
+      : work_(work),
+        run_(work.run),
+        here_(here),
+        target_(std::move(target)),
+        watch_(watch),
+        options_{
+            .goes_on = goes_on,
+            .progress = [&watch](std::uint64_t done,
+                                 std::uint64_t total) { watch(pb::Task::SENDING, done, total); },
+            .upload_kib = run_.upload_kib(),
+            .lease_left = here.lease_left} {
+    backup_.set_policy(run_.policy());
+    backup_.set_date(run_.date());
+    backup_.set_asked(!run_.is_owed());
+  }
+
+  pb::RunEnd go() {
+    // The target first: one that is away costs the guest nothing.
+    const auto done = as_checked(open()).and_then([this] { return gather(); }).and_then([this] {
+      return as_checked(put());
+    });
+    if (!done) return end_of(done, {});
+    end_.set_taken_ms(backup_.taken_ms());
+    end_.set_bytes(backup_.bytes());
+    end_.set_store(store_at(number_).path());
+    if (const auto tidied = tidy(); !tidied)
+      end_.set_warning("older backups were not deleted: " + tidied.error().message);
+    return end_;
+  }
+
+ private:
+  [[nodiscard]] std::string files() const { return here_.folder + "/files"; }
+
+  /// A second attempt begins only when the first has ended, or its node's lease has.
+  [[nodiscard]] store store_at(int number) const {
+    auto path = run_.vm_id() == 0
+                    ? path_of_cluster(here_.cluster)
+                    : path_of_vm(here_.cluster, run_.tenant(), run_.vm(), run_.vm_id());
+    if (number > 1) path += "-" + std::to_string(number);
+    return {target_, std::move(path), options_,
+            run_.attempt() > 1 ? store::locks::all_go : store::locks::stale_go};
+  }
+
+  /// The last one that there is. Asking for one that is not there costs next to nothing.
+  store::done open() {
+    auto found = store_at(2).list();
+    const auto is = [](const auto& list, trouble cause) {
+      return !list && list.error().cause == cause;
+    };
+    number_ = is(found, trouble::no_store) ? 1 : 2;
+    if (number_ == 1) found = store_at(1).list();
+    while (number_ > 1 && number_ < stores_max && (found || is(found, trouble::damaged))) {
+      auto next = store_at(number_ + 1).list();
+      if (is(next, trouble::no_store)) break;
+      found = std::move(next);
+      ++number_;
+    }
+    if (is(found, trouble::no_store)) return begin_store();
+    if (is(found, trouble::damaged)) return leave_store(found.error());
+    if (!found) return tl::unexpected(found.error());
+    former_ = std::move(*found);
+    for (const auto& one : former_)
+      if (one.good()) parent_ = one;
+    return former_.empty() ? name_store() : store::done{};
+  }
+
+  [[nodiscard]] store::done name_store() const {
+    pb::BackupStore which;
+    which.set_path(store_at(number_).path());
+    which.set_cluster(here_.cluster);
+    return announce(target_, which, true, options_);
+  }
+
+  [[nodiscard]] store::done begin_store() const {
+    return name_store().and_then([this] { return store_at(number_).create(); });
+  }
+
+  store::done leave_store(const failure& damage) {
+    if (number_ == stores_max) return tl::unexpected(damage);
+    end_.set_warning(damage.message + "; this backup has begun a new one");
+    former_.clear();
+    ++number_;
+    return begin_store();
+  }
+
+  // ---------------------------------------------------------------- the files
+
+  checked gather() {
+    auto done = make_folder(here_.folder).and_then([this] { return make_folder(files()); });
+    backup_.set_taken_ms(unix_time_ms());
+    // A file of this run could have the time of one of that.
+    if (parent_.taken_ms() >= backup_.taken_ms()) parent_.Clear();
+    if (done)
+      done = run_.vm_id() == 0 ? work_.save_state(files() + "/" + state_file, options_.goes_on)
+                               : gather_vm();
+    std::error_code unknown;
+    for (fs::directory_iterator it{files(), unknown}, end; !unknown && it != end;
+         it.increment(unknown))
+      backup_.set_bytes(backup_.bytes() + it->file_size(unknown));
+    return done;
+  }
+
+  /// Where there are stand-ins: from another snapshot, and without any.
+  store::done gather_whole() {
+    if (std::exchange(stand_ins_, 0) == 0) return {};
+    parent_.Clear();
+    backup_.clear_bytes();
+    backup_.clear_disks();
+    std::error_code ignored;
+    fs::remove_all(here_.folder, ignored);
+    return gather().map_error([](const error& why) { return failure{why}; });
+  }
+
+  checked gather_vm() {
+    pb::JobStart job;
+    job.set_id(run_.id());
+    job.mutable_snapshot()->set_tenant(run_.tenant());
+    job.mutable_snapshot()->set_vm(run_.vm());
+    const auto image = here_.do_job(job, watch_, options_.goes_on);
+    if (!image) return tl::unexpected(image.error());
+    // All at once: where they are, files go that nobody reads.
+    checked done;
+    for (const auto& file : image->files())
+      if (::rename(here_.path_of(file).c_str(), raw_of(file).c_str()) != 0)
+        done = tl::unexpected(system_error("cannot move " + here_.path_of(file)));
+    if (image->source().vm_id() != run_.vm_id())
+      done = tl::unexpected(make_error(errc::conflict, "another VM has its name now"));
+    auto vm = work_.vm;
+    take_next(vm);  // what it gets with its next start
+    repl::manifest about;
+    about.taken_ms = backup_.taken_ms();
+    about.frozen = image->source().frozen();
+    about.spec = vm.spec();
+    about.had.set_uuid(vm.uuid());
+    *about.had.mutable_nics() = vm.nics();
+    backup_.set_frozen(about.frozen);
+    for (const auto& file : image->files())
+      if (done) done = add_disk(file, about);
+    const auto path = files() + "/" + manifest_file;
+    return done.and_then([&] { return write_file(path, repl::text_of(about), false); })
+        .and_then([&] { return set_modified(path, backup_.taken_ms()); });
+  }
+
+  [[nodiscard]] std::string raw_of(const pb::ImageFile& file) const {
+    return here_.folder + "/raw-" + file.disk();
+  }
+
+  checked add_disk(const pb::ImageFile& file, repl::manifest& about) {
+    repl::manifest::file entry;
+    entry.disk = file.disk();
+    entry.path = files() + "/" + disk_file(file.disk());
+    entry.disk_bytes = file.disk_bytes();
+    const auto& known = parent_.disks();
+    const auto former = std::ranges::find(known, file.disk(), &pb::PackedDisk::name);
+    auto packed = pack_disk({.raw = raw_of(file),
+                             .to = entry.path,
+                             .now_ms = backup_.taken_ms(),
+                             .former = former == known.end() ? nullptr : &*former,
+                             .has_room_for = here_.has_room_for,
+                             .goes_on = options_.goes_on});
+    ::unlink(raw_of(file).c_str());
+    if (!packed) return tl::unexpected(packed.error());
+    if (packed->packed_ms() != backup_.taken_ms()) ++stand_ins_;
+    packed->set_name(file.disk());
+    entry.bytes = packed->bytes();
+    about.files.push_back(std::move(entry));
+    *backup_.add_disks() = std::move(*packed);
+    return {};
+  }
+
+  // ---------------------------------------------------------------- the store
+
+  store::done put() {
+    auto done = put_once();
+    if (!done && done.error().cause == trouble::damaged)
+      done = leave_store(done.error()).and_then([this] { return gather_whole(); }).and_then([this] {
+        return put_once();
+      });
+    // What this attempt has left there takes the room that others need.
+    if (!done && done.error().cause == trouble::full && run_.attempt() <= 1)
+      (void)store_at(number_).prune(false);
+    return done;
+  }
+
+  /// restic reads a stand-in where the store lacks a piece of its file, and then says that it has
+  /// failed. Whatever its reason, such a backup must never become good.
+  tl::expected<store::added, failure> add_files(const store& to) {
+    const auto add = [&] {
+      return to.add(files(), run_.vm_id() == 0 ? "cluster" : run_.vm(), backup_,
+                    stand_ins_ == 0 ? std::string{} : parent_.id());
+    };
+    auto added = add();
+    const bool is_doubtful =
+        added ? added->unread != stand_ins_ : added.error().cause == trouble::other;
+    if (stand_ins_ == 0 || !is_doubtful) return added;
+    if (auto now = to.list()) former_ = std::move(*now);  // with that one, to be forgotten
+    return gather_whole().and_then(add);
+  }
+
+  store::done put_once() {
+    const auto to = store_at(number_);
+    const auto added = add_files(to);
+    if (!added) return tl::unexpected(added.error());
+    end_.set_added_bytes(added->bytes);
+    watch_(pb::Task::CHECKING, 0, 0);
+    auto done = to.check(run_.subset(), parts_read);
+    // restic also calls a store damaged when the target has failed to deliver a file for a while.
+    if (!done && done.error().cause == trouble::damaged) done = to.check(run_.subset(), parts_read);
+    return done.and_then([&] { return to.mark_good(added->id); });
+  }
+
+  /// The new backup is not among them: only those that were there before it can go.
+  [[nodiscard]] std::vector<std::string> surplus() const {
+    std::vector<std::string> out;
+    std::vector<const pb::StoredBackup*> own;  // another policy keeps its backups by its rules
+    std::vector<dated> dates;
+    for (const auto& one : former_) {
+      if (!one.good()) out.push_back(one.id());
+      if (!one.good() || one.policy() != run_.policy()) continue;
+      own.push_back(&one);
+      dates.push_back({one.date(), one.taken_ms(), one.asked()});
+    }
+    dates.push_back({backup_.date(), backup_.taken_ms(), backup_.asked()});
+    for (const auto i : to_forget(dates, run_.keep(), run_.date()))
+      if (i < own.size()) out.push_back(own[i]->id());
+    return out;
+  }
+
+  /// Beside a writer whose lock was removed, `prune` loses data without a word. So an attempt that
+  /// may remove locks leaves it to the next date.
+  store::done tidy() {
+    const auto in = store_at(number_);
+    auto done = in.forget(surplus());
+    if (!done || !run_.prunes() || run_.attempt() > 1) return done;
+    if (!former_.empty()) done = in.prune();
+    end_.set_pruned(done.has_value());
+    return done;
+  }
+
+  const assignment& work_;
+  const pb::Run& run_;
+  const workplace& here_;
+  const backup_target target_;
+  const watcher& watch_;
+  const restic_options options_;
+  int number_ = 1;                        // of the store
+  std::vector<pb::StoredBackup> former_;  // in that
+  pb::StoredBackup parent_;               // the last good one of these
+  std::uint64_t stand_ins_ = 0;           // among the files, for those of `parent_` (packing.hpp)
+  pb::StoredBackup backup_;
+  pb::RunEnd end_;
+};
+
+pb::JobStart job_of(const pb::Run& run) {
+  pb::JobStart job;
+  job.set_id(run.id());
+  if (run.kind() == pb::Run::SNAPSHOT) {
+    auto& take = *job.mutable_snapshot();
+    take.set_tenant(run.tenant());
+    take.set_vm(run.vm());
+    take.set_name(run.snapshot());
+  } else {
+    auto& fetch = *job.mutable_restore();
+    fetch.set_tenant(run.tenant());
+    fetch.set_vm(run.vm());
+    fetch.mutable_from()->set_url(run.url());
+    fetch.mutable_test()->set_expect(run.expect());
+  }
+  return job;
+}
+
+}  // namespace
+
+pb::RunEnd carry_out(const assignment& work, const workplace& here, const watcher& watch,
+                     const std::function<bool()>& goes_on) {
+  if (work.run.kind() != pb::Run::BACKUP) {
+    pb::RunEnd end;
+    end.set_taken_ms(unix_time_ms());
+    return end_of(here.do_job(job_of(work.run), watch, goes_on).map([](const pb::Image&) {}), end);
+  }
+  auto target = parse_target(work.run.url(), work.target.secrets());
+  if (!target) return end_of(tl::unexpected(target.error()), {});
+  auto end = backup_run{work, here, std::move(*target), watch, goes_on}.go();
+  std::error_code ignored;
+  fs::remove_all(here.folder, ignored);
+  return end;
+}
+
+}  // namespace blixard::backups

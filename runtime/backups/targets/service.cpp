@@ -1,0 +1,136 @@
+#include "runtime/backups/targets/service.hpp"
+
+#include <filesystem>
+
+#include "runtime/base/os/background.hpp"
+#include "runtime/base/os/capabilities.hpp"
+
+namespace blixard::backups {
+namespace {
+
+constexpr std::chrono::milliseconds look_for_lease{100};
+
+std::string subject_of(const pb::Run& run) {
+  return "policy " + run.policy() + ", " +
+         (run.vm_id() == 0 ? "the cluster's state" : "VM " + run.tenant() + "/" + run.vm());
+}
+
+}  // namespace
+
+void service::start(std::uint64_t cluster) {
+  settings_.here.cluster = cluster;
+  thread_ = std::thread{[this] { work(); }};
+}
+
+void service::stop() {
+  {
+    const std::scoped_lock lock{mutex_};
+    stopping_ = true;
+    errands_.stop();
+  }
+  changed_.notify_all();
+  if (thread_.joinable()) thread_.join();
+}
+
+bool service::hear(std::uint64_t run, bool cancelled) {
+  const std::scoped_lock lock{mutex_};
+  cancelled_ = cancelled;
+  if (run_.exchange(run) == run) return false;
+  changed_.notify_all();
+  return run != 0;
+}
+
+void service::begin(assignment work) {
+  const std::scoped_lock lock{mutex_};
+  next_ = std::move(work);
+  changed_.notify_all();
+}
+
+void service::set_targets(std::vector<pb::BackupTarget> all) {
+  const std::scoped_lock lock{mutex_};
+  targets_ = std::move(all);
+}
+
+std::vector<pb::BackupTarget> service::targets() const {
+  const std::scoped_lock lock{mutex_};
+  return targets_;
+}
+
+tl::expected<pb::StoreReport, error> service::ask(const pb::StoreErrand& errand,
+                                                  const std::string& asker, errand_facts facts) {
+  const std::scoped_lock lock{mutex_};
+  facts.cluster = settings_.here.cluster;
+  facts.targets = targets_;
+  return errands_.ask(errand, asker, std::move(facts));
+}
+
+// ---------------------------------------------------------------- its thread
+
+std::optional<assignment> service::next() {
+  std::unique_lock lock{mutex_};
+  changed_.wait(lock, [this] { return stopping_ || next_; });
+  return stopping_ ? std::nullopt : std::exchange(next_, std::nullopt);
+}
+
+bool service::is_wanted(const pb::Run& run) const { return !stopping_ && run_ == run.id(); }
+
+bool service::wait_during(const pb::Run& run, std::chrono::milliseconds time) {
+  std::unique_lock lock{mutex_};
+  return !changed_.wait_for(lock, time, [&] { return !is_wanted(run); });
+}
+
+void service::work() {
+  const background behind_others;
+  give_up_capabilities();
+  std::error_code ignored;
+  std::filesystem::remove_all(settings_.here.folder, ignored);
+  while (const auto taken = next()) {
+    const auto& run = taken->run;
+    while (!has_lease() && wait_during(run, look_for_lease)) {
+    }
+    pb::Command c;
+    auto& end = *c.mutable_run_end();
+    end = attempt(*taken);
+    end.set_id(run.id());
+    end.set_node(run.node());
+    if (const auto& said = end.error() != 0 ? end.said() : end.warning(); !said.empty())
+      settings_.log("warn", subject_of(run) + ": " + said);
+    for (bool again = is_wanted(run); again; again = wait_during(run, settings_.say_again))
+      settings_.propose(c);
+  }
+}
+
+pb::RunEnd service::attempt(const assignment& work) {
+  using clock = std::chrono::steady_clock;
+  const auto& run = work.run;
+  std::atomic<bool> lost_lease{false};  // for good. Snapshots are watched from another thread
+  const auto until = clock::now() + std::chrono::seconds{run.limit_seconds()};
+  const auto is_overdue = [&] { return run.limit_seconds() != 0 && clock::now() >= until; };
+  const std::function<bool()> goes_on = [&] {
+    if (!has_lease()) lost_lease = true;
+    return is_wanted(run) && !cancelled_ && !lost_lease && !is_overdue();
+  };
+  std::atomic<clock::time_point> said{clock::now()};
+  const watcher watch = [&](pb::Task::Step step, std::uint64_t done, std::uint64_t total) {
+    if (run.kind() == pb::Run::BACKUP && clock::now() - said.load() >= settings_.say_again) {
+      said = clock::now();
+      pb::Command c;
+      c.mutable_task_say()->set_id(run.id());
+      auto& progress = *c.mutable_task_say()->mutable_progress();
+      progress.set_step(step);
+      progress.set_done(done);
+      progress.set_total(total);
+      settings_.propose(std::move(c));
+    }
+    return goes_on();
+  };
+  auto end = carry_out(work, settings_.here, watch, goes_on);
+  if (end.error() == 0 || goes_on()) return end;
+  end.set_error(static_cast<std::uint32_t>(lost_lease ? errc::unavailable : errc::cancelled));
+  end.set_said(lost_lease ? "its node lost touch with the cluster" : "it was stopped");
+  end.set_overdue(!lost_lease && is_overdue());
+  if (end.overdue()) end.set_said("it was ended at its time limit");
+  return end;
+}
+
+}  // namespace blixard::backups

@@ -1,0 +1,247 @@
+#include "runtime/backups/targets/store.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <nlohmann/json.hpp>
+#include <sstream>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::backups {
+namespace {
+
+using json = nlohmann::json;
+
+/// With work on all data: a large index is loaded without a word, and a slow line takes its time.
+constexpr std::chrono::minutes long_patience{30};
+constexpr std::size_t id_bytes = 4;
+constexpr std::string_view disk_tag = "disk=";
+
+std::string text_in(const json& j, const char* key) {
+  const auto it = j.find(key);
+  return it != j.end() && it->is_string() ? it->get<std::string>() : std::string{};
+}
+
+/// disk=NAME:FINGERPRINT:BYTES:TIME
+std::string tag_of(const pb::PackedDisk& disk) {
+  return std::string{disk_tag} + disk.name() + ":" + hex_of(disk.fingerprint()) + ":" +
+         std::to_string(disk.bytes()) + ":" + std::to_string(disk.packed_ms());
+}
+
+/// One that is not understood is left out: that disk is read again.
+void add_disk_of(const std::string& tag, pb::StoredBackup& to) {
+  if (!tag.starts_with(disk_tag)) return;
+  std::istringstream parts{tag.substr(disk_tag.size())};
+  const auto next = [&parts] {
+    std::string part;
+    std::getline(parts, part, ':');
+    return part;
+  };
+  pb::PackedDisk disk;
+  disk.set_name(next());
+  disk.set_fingerprint(bytes_of_hex(next()));
+  disk.set_bytes(parse_unsigned(next(), INT64_MAX).value_or(0));
+  disk.set_packed_ms(static_cast<std::int64_t>(parse_unsigned(next(), INT64_MAX).value_or(0)));
+  if (disk.bytes() != 0 && disk.packed_ms() != 0 && disk.packed_ms() <= to.taken_ms())
+    *to.add_disks() = std::move(disk);
+}
+
+pb::StoredBackup backup_of(const tagged& snapshot) {
+  pb::StoredBackup out;
+  out.set_id(snapshot.id);
+  out.set_taken_ms(static_cast<std::int64_t>(snapshot.number("taken")));
+  if (const auto policy = snapshot.value("policy"); is_dns_label(policy)) out.set_policy(policy);
+  out.set_date(static_cast<std::uint32_t>(snapshot.number("date")));
+  out.set_bytes(snapshot.number("bytes"));
+  out.set_frozen(snapshot.has("frozen"));
+  out.set_good(snapshot.has("good"));
+  out.set_asked(snapshot.has("asked"));
+  for (const auto& tag : snapshot.tags) add_disk_of(tag, out);
+  return out;
+}
+
+std::string tags_of(const pb::StoredBackup& b) {
+  auto out = "taken=" + std::to_string(b.taken_ms()) + ",policy=" + b.policy() +
+             ",date=" + std::to_string(b.date()) + ",bytes=" + std::to_string(b.bytes()) +
+             (b.frozen() ? ",frozen" : "") + (b.asked() ? ",asked" : "");
+  for (const auto& disk : b.disks()) out += "," + tag_of(disk);
+  return out;
+}
+
+}  // namespace
+
+std::string disk_file(const std::string& disk) {
+  return disk.empty() ? "disk.qcow2" : "disk-" + disk + ".qcow2";
+}
+
+std::string path_of_vm(std::uint64_t cluster, std::string_view tenant, std::string_view vm,
+                       std::uint64_t vm_id) {
+  sha256 hash;
+  hash.add(hex_digits(cluster) + hex_digits(vm_id));
+  return std::string{tenant} + "/" + std::string{vm} + "." + hex_of(hash.end().substr(0, id_bytes));
+}
+
+std::string path_of_cluster(std::uint64_t cluster) { return "clusters/" + hex_digits(cluster); }
+
+std::string tagged::value(std::string_view name) const {
+  const auto begin = std::string{name} + "=";
+  const auto it = std::ranges::find_if(tags, [&](const auto& t) { return t.starts_with(begin); });
+  return it == tags.end() ? std::string{} : it->substr(begin.size());
+}
+
+std::uint64_t tagged::number(std::string_view name) const {
+  return parse_unsigned(value(name), INT64_MAX).value_or(0);
+}
+
+bool tagged::has(std::string_view tag) const { return std::ranges::find(tags, tag) != tags.end(); }
+
+// ---------------------------------------------------------------- reading
+
+failure store::not_understood() const {
+  return failure_of({trouble::other, "its answer is not understood"}, target_, path_);
+}
+
+tl::expected<std::vector<tagged>, failure> store::snapshots() const {
+  const auto said = run_restic(target_, path_, {{"snapshots", "--json", "--no-lock"}}, options_);
+  if (!said) return tl::unexpected(said.error());
+  const auto all = json::parse(*said, nullptr, false);
+  if (!all.is_array() && !all.is_null()) return tl::unexpected(not_understood());
+  std::vector<tagged> out;
+  for (const auto& one : all) {
+    tagged snapshot{text_in(one, "id"), {}};
+    if (bytes_of_hex(snapshot.id).empty()) return tl::unexpected(not_understood());
+    for (const auto& tag : one.value("tags", json::array()))
+      if (tag.is_string()) snapshot.tags.push_back(tag.get<std::string>());
+    out.push_back(std::move(snapshot));
+  }
+  return out;
+}
+
+/// What somebody has put there by hand is no backup of ours, and is left alone.
+tl::expected<std::vector<pb::StoredBackup>, failure> store::list() const {
+  const auto all = snapshots();
+  if (!all) return tl::unexpected(all.error());
+  std::vector<pb::StoredBackup> out;
+  for (const auto& snapshot : *all) {
+    auto backup = backup_of(snapshot);
+    if (backup.taken_ms() == 0) continue;
+    backup.mutable_store()->set_url(target_.url);
+    backup.mutable_store()->set_path(path_);
+    out.push_back(std::move(backup));
+  }
+  std::ranges::stable_sort(out, {}, &pb::StoredBackup::taken_ms);
+  return out;
+}
+
+tl::expected<std::string, failure> store::read(const std::string& id,
+                                               const std::string& file) const {
+  return run_restic(target_, path_,
+                    {.words = {"dump", "--no-lock", id, file},
+                     .patience = long_patience,
+                     .output_max_bytes = file_max_bytes},
+                    options_);
+}
+
+store::done store::dump(const std::string& id, const std::string& file, const std::string& to,
+                        std::uint64_t max_bytes) const {
+  const unique_fd fd{::open(to.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+  if (!fd) return tl::unexpected(failure{system_error("cannot create " + to)});
+  const auto said = run_restic(target_, path_,
+                               {.words = {"dump", "--no-lock", id, file},
+                                .patience = long_patience,
+                                .output = fd.get(),
+                                .output_max_bytes = max_bytes},
+                               options_);
+  if (said) return {};
+  ::unlink(to.c_str());
+  if (said.error().cause != trouble::full) return tl::unexpected(said.error());
+  return tl::unexpected(failure{system_error("cannot write " + to, ENOSPC)});
+}
+
+// ---------------------------------------------------------------- writing
+
+tl::expected<std::string, failure> store::write(const restic_call& call) const {
+  auto said = run_restic(target_, path_, call, options_);
+  const auto again_after = [&](std::vector<std::string> unlock) {
+    said = run_restic(target_, path_, {std::move(unlock)}, options_);
+    if (said) said = run_restic(target_, path_, call, options_);
+  };
+  const auto is_locked = [&] { return !said && said.error().cause == trouble::locked; };
+  if (is_locked()) again_after({"unlock"});
+  if (is_locked() && in_the_way_ == locks::all_go) again_after({"unlock", "--remove-all"});
+  return said;
+}
+
+store::done store::change(const restic_call& call) const {
+  return write(call).map([](const std::string&) {});
+}
+
+store::done store::create() const { return change({{"init"}}); }
+
+/// Files, and no pipe: of a writer that dies, restic would store the half and call it whole.
+tl::expected<store::added, failure> store::add(const std::string& folder, const std::string& host,
+                                               const pb::StoredBackup& about,
+                                               const std::string& parent) const {
+  restic_call call{.words = {"backup", "--json"}, .patience = long_patience, .folder = folder};
+  if (parent.empty())
+    call.words.emplace_back("--force");
+  else
+    call.words.insert(call.words.end(), {"--parent", parent, "--ignore-inode", "--ignore-ctime"});
+  call.words.insert(call.words.end(), {"--host", host, "--tag", tags_of(about), "."});
+  const auto said = write(call);
+  if (!said) return tl::unexpected(said.error());
+  const auto at = std::min(said->rfind(R"({"message_type":"summary")"), said->size());
+  const auto summary = json::parse(said->substr(at, said->find('\n', at) - at), nullptr, false);
+  const auto id = text_in(summary, "snapshot_id");
+  if (bytes_of_hex(id).empty()) return tl::unexpected(not_understood());
+  return added{id, summary.value("data_added", std::uint64_t{0}),
+               summary.value("files_unmodified", std::uint64_t{0})};
+}
+
+store::done store::note(const std::vector<std::string>& tags) const {
+  restic_call call{.words = {"backup", "--quiet", "--force", "--stdin", "--host", "blixard"},
+                   .input = "see the tags\n"};
+  for (const auto& tag : tags) call.words.insert(call.words.end(), {"--tag", tag});
+  return change(call);
+}
+
+store::done store::check(std::uint32_t part, std::uint32_t parts) const {
+  restic_call call{{"check"}, long_patience};
+  if (part != 0)
+    call.words.push_back("--read-data-subset=" + std::to_string(part) + "/" +
+                         std::to_string(parts));
+  return change(call);
+}
+
+/// restic says that it has changed nothing, and exits with 0, where it could not write.
+store::done store::mark_good(const std::string& id) const {
+  const auto said = write({{"tag", "--add", "good", id}});
+  if (!said) return tl::unexpected(said.error());
+  if (said->find("modified tags on 1 ") != std::string::npos) return {};
+  return tl::unexpected(
+      failure_of({trouble::other, "the backup could not be marked as good"}, target_, path_));
+}
+
+/// By their ids: one wrong word in restic's own rules would forget them all.
+store::done store::forget(const std::vector<std::string>& ids) const {
+  if (ids.empty()) return {};
+  restic_call call{{"forget"}, long_patience};
+  call.words.insert(call.words.end(), ids.begin(), ids.end());
+  return change(call);
+}
+
+store::done store::prune(bool has_room) const {
+  restic_call call{{"prune"}, long_patience};
+  if (!has_room) call.words.emplace_back("--max-repack-size=0");
+  return change(call);
+}
+
+}  // namespace blixard::backups

@@ -1,0 +1,228 @@
+#include "runtime/backups/targets/target_requests.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "runtime/backups/targets/catalog.hpp"
+#include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/text/names.hpp"
+
+namespace blixard::backups {
+namespace {
+
+/// In one answer.
+constexpr int listed_max = 4000;
+
+class errand_run {
+ public:
+  errand_run(const pb::StoreErrand& errand, const errand_facts& facts,
+             const std::function<bool()>& goes_on)
+      : errand_(errand), facts_(facts), options_{.goes_on = goes_on} {}
+
+  /// A list goes on without a target that fails, and says so.
+  tl::expected<pb::StoreReport, error> go() {
+    const auto targets =
+        errand_.has_target() ? std::vector{with_secrets(errand_.target())} : facts_.targets;
+    std::optional<error> failed;
+    for (const auto& named : targets) {
+      const auto done = parse_target(named.url(), named.secrets()).and_then([this](const auto& t) {
+        return on(t).map_error([](const error& why) { return why; });
+      });
+      if (done) continue;
+      failed = done.error();
+      // To a client that code says that the node is away.
+      if (failed->code == errc::unavailable) failed->code = errc::invalid_state;
+      report_.add_notes(failed->message);
+    }
+    const bool has_nothing = report_.stores().empty() && report_.backups().empty();
+    if (failed && (has_nothing || !errand_.has_list())) return tl::unexpected(*failed);
+    if (errand_.has_remove() && has_nothing) return tl::unexpected(why_none_went());
+    auto& backups = *report_.mutable_backups();
+    std::stable_sort(backups.pointer_begin(), backups.pointer_end(),
+                     [](const auto* a, const auto* b) { return a->taken_ms() < b->taken_ms(); });
+    cut(backups);
+    cut(*report_.mutable_stores());
+    report_.set_ended(true);
+    return report_;
+  }
+
+ private:
+  /// A target of the cluster may be named without them.
+  [[nodiscard]] pb::BackupTarget with_secrets(const pb::BackupTarget& named) const {
+    const auto known = std::ranges::find(facts_.targets, named.url(), &pb::BackupTarget::url);
+    return named.secrets().empty() && known != facts_.targets.end() ? *known : named;
+  }
+
+  template <class Items>
+  void cut(Items& items) {
+    if (items.size() <= listed_max) return;
+    report_.add_notes("only the last " + std::to_string(listed_max) + " of " +
+                      std::to_string(items.size()) + " are listed");
+    items.DeleteSubrange(0, items.size() - listed_max);
+  }
+
+  store::done on(const backup_target& target) {
+    if (errand_.has_remove()) return remove(target, errand_.remove());
+    if (errand_.has_list()) return list(target, errand_.list());
+    return contact(target, errand_.contact().may_create(), options_).map([this](bool created) {
+      report_.set_created(created);
+    });
+  }
+
+  void add(pb::StoredBackup backup) {
+    backup.mutable_store()->set_is_ours(backup.store().cluster() == facts_.cluster);
+    backup.clear_disks();
+    *report_.add_backups() = std::move(backup);
+  }
+
+  store::done list(const backup_target& target, const pb::StoreErrand::Listing& wanted) {
+    if (!wanted.vm().empty())
+      return backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_)
+          .map([this](const std::vector<pb::StoredBackup>& all) {
+            for (const auto& one : all) add(one);
+          });
+    auto stores = list_stores(target, options_);
+    if (!stores) return tl::unexpected(stores.error());
+    for (auto& one : *stores) {
+      if (!facts_.sees(one.tenant())) continue;
+      if (!wanted.tenant().empty() && wanted.tenant() != one.tenant()) continue;
+      one.set_is_ours(one.cluster() == facts_.cluster);
+      *report_.add_stores() = std::move(one);
+    }
+    return {};
+  }
+
+  /// Of the VM that the cluster has now: runs write to it.
+  [[nodiscard]] bool is_in_use(const pb::BackupStore& s) const {
+    return facts_.vm_id != 0 &&
+           s.path().starts_with(path_of_vm(facts_.cluster, s.tenant(), s.vm(), facts_.vm_id));
+  }
+
+  /// What other clusters have there is for who names the target.
+  store::done remove(const backup_target& target, const pb::StoreErrand::Removal& wanted) {
+    const auto all = backups_of(target, tenant_or_default(wanted.tenant()), wanted.vm(), options_);
+    if (!all) return tl::unexpected(all.error());
+    const auto last_good = std::find_if(all->rbegin(), all->rend(), [this](const auto& b) {
+      return b.good() && is_in_use(b.store());
+    });
+    std::map<std::string, std::vector<pb::StoredBackup>> going;  // by store
+    for (const auto& one : *all) {
+      if (!wanted.all() && (wanted.taken().empty() || !was_taken(one, wanted.taken()))) continue;
+      const bool is_newest = last_good != all->rend() &&
+                             one.store().path() == last_good->store().path() &&
+                             one.taken_ms() >= last_good->taken_ms();
+      if (one.store().cluster() != facts_.cluster && !errand_.has_target())
+        spare("another cluster has made some of them: name their target with --from " + target.url);
+      else if (is_newest)
+        spare("the newest good backup stays as long as the VM exists");
+      else
+        going[one.store().path()].push_back(one);
+    }
+    for (const auto& in_store : going) {
+      const auto had = std::ranges::count_if(
+          *all, [&](const pb::StoredBackup& b) { return b.store().path() == in_store.first; });
+      // Runs leave a damaged store for one with a higher number.
+      const bool is_left = last_good != all->rend() && last_good->store().path() > in_store.first;
+      const bool is_written = is_in_use(in_store.second.front().store()) && !is_left;
+      const bool are_all = had == std::ssize(in_store.second);
+      if (auto done = forget(target, in_store.second, is_written, are_all); !done) return done;
+    }
+    return {};
+  }
+
+  void spare(const std::string& why) {
+    if (std::ranges::find(report_.notes(), why) == report_.notes().end()) report_.add_notes(why);
+  }
+
+  /// A run may take any lock away, so nobody else prunes a store that runs write to. Nor is such a
+  /// store called emptied: a run that is under way would not name it again.
+  store::done forget(const backup_target& target, const std::vector<pb::StoredBackup>& going,
+                     bool is_written, bool are_all) {
+    const auto& which = going.front().store();
+    const store in{target, which.path(), options_};
+    std::vector<std::string> ids;
+    ids.reserve(going.size());
+    for (const auto& one : going) ids.push_back(one.id());
+    if (auto done = in.forget(ids); !done) return done;
+    if (facts_.on_deleted) facts_.on_deleted(going);
+    for (const auto& one : going) add(one);
+    if (is_written) {
+      spare("their room is freed within a week, by the VM's policy");
+      return {};
+    }
+    if (const auto pruned = in.prune(); !pruned)
+      spare("their room was not freed: " + pruned.error().message);
+    return are_all ? announce(target, which, false, options_) : store::done{};
+  }
+
+  [[nodiscard]] error why_none_went() const {
+    if (!report_.notes().empty())
+      return make_error(errc::invalid_state, "nothing was deleted: " + report_.notes(0));
+    const auto& wanted = errand_.remove();
+    return make_error(errc::not_found,
+                      wanted.all() ? "there is no backup of that VM" : "no backup was taken then",
+                      "see `backup list`");
+  }
+
+  const pb::StoreErrand& errand_;
+  const errand_facts& facts_;
+  const restic_options options_;
+  pb::StoreReport report_;
+};
+
+}  // namespace
+
+tl::expected<pb::StoreReport, error> do_errand(const pb::StoreErrand& errand,
+                                               const errand_facts& facts,
+                                               const std::function<bool()>& goes_on) {
+  const bool is_whole = errand.has_list() || (errand.has_contact() && errand.has_target()) ||
+                        is_dns_label(errand.remove().vm());
+  if (!is_whole) return tl::unexpected(make_error(errc::invalid_argument, "it names no work"));
+  return errand_run{errand, facts, goes_on}.go();
+}
+
+tl::expected<pb::StoreReport, error> errands::ask(const pb::StoreErrand& errand,
+                                                  const std::string& asker, errand_facts facts) {
+  if (const auto known = all_.find({asker, errand.id()}); known != all_.end()) {
+    known->second->asked = clock::now();
+    return known->second->has_ended ? known->second->end : pb::StoreReport{};
+  }
+  if (errand.again() || stopping_)
+    return tl::unexpected(
+        make_error(errc::invalid_state, "the node was stopped meanwhile", "run the command again"));
+  if (!make_room()) {
+    auto e = make_error(errc::overloaded, "this node is already busy with targets of backups");
+    e.retry_after_ms = 1000;
+    return tl::unexpected(e);
+  }
+  auto& fresh = *(all_[{asker, errand.id()}] = std::make_unique<one>());
+  fresh.thread = std::thread{[this, &fresh, errand, known = std::move(facts)] {
+    give_up_capabilities();
+    fresh.end = do_errand(errand, known, [&] {
+      return !stopping_ && (errand.has_remove() || clock::now() - fresh.asked.load() < patience);
+    });
+    fresh.has_ended = true;
+  }};
+  return pb::StoreReport{};
+}
+
+bool errands::make_room() {
+  const auto busy = std::ranges::count_if(all_, [](const auto& e) { return !e.second->has_ended; });
+  if (static_cast<std::size_t>(busy) >= at_once) return false;
+  if (all_.size() < known_max) return true;
+  const auto oldest = std::ranges::min_element(all_, {}, [](const auto& e) {
+    return std::pair{!e.second->has_ended, e.second->asked.load()};
+  });
+  oldest->second->thread.join();
+  all_.erase(oldest);
+  return true;
+}
+
+void errands::stop() {
+  stopping_ = true;
+  for (auto& [key, e] : all_) e->thread.join();
+  all_.clear();
+}
+
+}  // namespace blixard::backups

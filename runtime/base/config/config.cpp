@@ -1,0 +1,358 @@
+#include "runtime/base/config/config.hpp"
+
+#include <toml++/toml.h>
+#include <unistd.h>
+#include <algorithm>
+#include <sstream>
+
+#include "runtime/base/config/flags.hpp"
+#include "runtime/base/config/settings.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/input_file.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/env_value.hpp"
+#include "runtime/base/text/node_number.hpp"
+#include "runtime/base/text/suggest.hpp"
+#include "runtime/base/text/utf8.hpp"
+
+namespace blixard {
+namespace {
+
+/// The folder that a service manager keeps for a service (systemd: StateDirectory=): there the data
+/// is where nobody names another one.
+constexpr std::string_view service_folder = "STATE_DIRECTORY";
+
+/// Values of one setting from one source, and how an error names that place.
+struct given {
+  std::vector<std::string> values;
+  std::string where;  // "--memory", "BLIXARD_MEMORY", "/etc/blixard.toml:3: memory"
+  exit_code code = exit_code::configuration;
+};
+using given_map = std::map<std::string_view, given>;  // by setting name; a later source replaces
+
+tl::unexpected<config_error> stop(exit_code code, std::string message, std::string hint = {}) {
+  return tl::unexpected(config_error{code, std::move(message), std::move(hint)});
+}
+
+// ---------------------------------------------------------------- flags
+
+struct parsed_flags {
+  given_map values;
+  std::string config_file;
+  bool help = false;
+};
+
+tl::unexpected<config_error> unknown_flag(const std::string& word) {
+  if (!word.starts_with("-"))
+    return stop(exit_code::usage, "unexpected word \"" + word + "\"", "see blixard node --help");
+  std::vector<std::string> names{"--config", "--check", "--help"};
+  for (const auto& s : setting_table()) names.push_back("--" + std::string(s.name));
+  const auto flag = word.substr(0, word.find('='));
+  auto hint = did_you_mean(flag, names);
+  if (hint.empty()) hint = "see blixard node --help";
+  return stop(exit_code::usage, "unknown flag " + flag, std::move(hint));
+}
+
+void declare_flag(flag_parser& parser, const setting& s, given_map& out) {
+  const auto flag = "--" + std::string(s.name);
+  const auto add = [&out, &s, flag](const std::string& value) {
+    auto& g = out[s.name];
+    g.where = flag;
+    g.code = exit_code::usage;
+    g.values.push_back(value);
+  };
+  using repeats = flag_parser::repeats;
+  if (s.kind == setting_kind::toggle)
+    parser.toggle(flag, [add] { add("true"); });
+  else
+    parser.option(flag, s.kind == setting_kind::single ? repeats::no : repeats::yes, add);
+}
+
+tl::expected<parsed_flags, config_error> parse_flags(std::span<const std::string> args) {
+  parsed_flags out;
+  flag_parser parser;
+  parser.toggle("--help,-h", out.help);
+  parser.option("--config", out.config_file);
+  for (const auto& s : setting_table()) declare_flag(parser, s, out.values);
+  const auto rest = parser.parse(args);
+  if (!rest) return stop(exit_code::usage, rest.error(), "see blixard node --help");
+  if (!out.help && !rest->empty()) return unknown_flag(rest->front());
+  return out;
+}
+
+// ---------------------------------------------------------------- variables
+
+/// Both sides of "KEY = VALUE".
+std::string bare_pair(std::string_view text) {
+  const auto equals = text.find('=');
+  if (equals == std::string_view::npos) return std::string(text);
+  return std::string(bare(text.substr(0, equals))) + "=" +
+         std::string(bare(text.substr(equals + 1)));
+}
+
+/// Where file and variable differ, a person who has just changed the file wants to hear of it.
+std::string overridden(const given& by, const given& in_file) {
+  std::string value;
+  for (const auto& v : by.values) value += (value.empty() ? "" : ",") + v;
+  return "the variable " + by.where + " wins over " + in_file.where + ": it is \"" + value + "\"";
+}
+
+void read_variables(const config_sources& sources, given_map& out,
+                    std::map<std::string_view, std::string>& won) {
+  for (const auto& s : setting_table()) {
+    const auto at = sources.variables.find(variable_of(s));
+    if (at == sources.variables.end()) continue;
+    const auto& [name, value] = *at;
+    given g{{}, name, exit_code::configuration};
+    if (s.kind == setting_kind::list || s.kind == setting_kind::table) {
+      std::istringstream in{std::string(bare(value))};
+      for (std::string one; std::getline(in, one, ',');)
+        if (const auto item = bare(one); !item.empty())
+          g.values.push_back(s.kind == setting_kind::table ? bare_pair(item) : std::string(item));
+    } else {
+      g.values.emplace_back(bare(value));
+    }
+    if (const auto in_file = out.find(s.name);
+        in_file != out.end() && in_file->second.values != g.values)
+      won[s.name] = overridden(g, in_file->second);
+    out[s.name] = std::move(g);
+  }
+}
+
+/// One line for each variable that nothing reads: most likely a slip of the pen. Not an error, as
+/// an environment is shared with programs that are not ours.
+std::vector<std::string> unknown_variables(const config_sources& sources) {
+  std::vector<std::string> known;
+  for (const auto& s : setting_table()) known.push_back(variable_of(s));
+  for (const char* other :
+       {"ACCEL", "CONFIG", "CONNECT", "FAULTS", "GUEST_DIR", "HISTORY", "OVMF_DIR", "QEMU", "TOKEN",
+        "RUN_DIR", "RUN_PROFILE", "VIEWER", "VM"})  // what else reads one: README.md of this folder
+    known.push_back("BLIXARD_" + std::string(other));
+  std::vector<std::string> out;
+  for (const auto& [name, value] : sources.variables) {
+    if (name == service_folder) continue;
+    if (std::ranges::find(known, name) != known.end()) continue;
+    const auto hint = did_you_mean(name, known);
+    out.push_back("the variable " + name + " is not known and was ignored" +
+                  (hint.empty() ? "" : ": " + hint));
+  }
+  return out;
+}
+
+// ---------------------------------------------------------------- file
+
+std::string position(const std::string& file, const toml::source_region& at) {
+  return file + ":" + std::to_string(at.begin.line) + ": ";
+}
+
+/// The text of a plain value; nothing for other types.
+std::optional<std::string> scalar_text(const toml::node& node) {
+  if (const auto* s = node.as_string()) return s->get();
+  if (const auto* i = node.as_integer()) return std::to_string(i->get());
+  if (const auto* b = node.as_boolean()) return b->get() ? "true" : "false";
+  return std::nullopt;
+}
+
+/// The values of one key, or nothing where the type does not fit the setting.
+std::optional<std::vector<std::string>> file_values(const setting& s, const toml::node& node) {
+  std::vector<std::string> out;
+  if (auto one = scalar_text(node)) return std::vector{std::move(*one)};
+  const bool many = s.kind == setting_kind::list || s.kind == setting_kind::table;
+  if (const auto* array = node.as_array(); array != nullptr && many) {
+    for (const auto& element : *array) {
+      auto one = scalar_text(element);
+      if (!one) return std::nullopt;
+      out.push_back(std::move(*one));
+    }
+    return out;
+  }
+  if (const auto* members = node.as_table(); members != nullptr && s.kind == setting_kind::table) {
+    for (const auto& [key, value] : *members) {
+      auto one = scalar_text(value);
+      if (!one) return std::nullopt;
+      out.push_back(std::string(key.str()) + "=" + *one);
+    }
+    return out;
+  }
+  return std::nullopt;
+}
+
+tl::unexpected<config_error> unknown_key(const std::string& where, std::string_view key) {
+  std::vector<std::string> names;
+  for (const auto& s : setting_table()) names.push_back(key_of(s));
+  return stop(exit_code::configuration, where + "unknown key " + std::string(key),
+              did_you_mean(key, names));
+}
+
+tl::expected<void, config_error> take_key(const std::string& file, const toml::key& key,
+                                          const toml::node& node, given_map& out) {
+  const auto where = position(file, key.source());
+  const auto* s = find_setting(key.str());
+  if (s == nullptr) return unknown_key(where, key.str());
+  auto values = file_values(*s, node);
+  if (!values)
+    return stop(exit_code::configuration, where + std::string(key.str()) + ": wrong type of value",
+                "expected " + (s->value.empty() ? "true or false" : std::string(s->value)));
+  given g{std::move(*values), where + std::string(key.str()), exit_code::configuration};
+  if (!out.emplace(s->name, std::move(g)).second)
+    return stop(exit_code::configuration, where + std::string(key.str()) + " is given twice");
+  return {};
+}
+
+/// Whether the text looks like UTF-16: a byte-order mark of it, or every other byte 0.
+bool is_utf16(std::string_view text) {
+  return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
+         (text.size() >= 2 && (text[0] == '\0') != (text[1] == '\0'));
+}
+
+tl::expected<given_map, config_error> settings_in(const std::string& path,
+                                                  const config_sources& sources) {
+  const auto text = sources.read_file(path);
+  if (!text)
+    return stop(exit_code::configuration, path + ": " + text.error().message,
+                "--config names a TOML file");
+  if (is_utf16(*text))
+    return stop(exit_code::configuration, path + " is UTF-16 text", "save it as UTF-8");
+  given_map out;
+  try {
+    const toml::table root = toml::parse(*text, path);
+    for (const auto& [key, node] : root)
+      if (auto ok = take_key(path, key, node, out); !ok) return tl::unexpected(ok.error());
+  } catch (const toml::parse_error& e) {
+    return stop(exit_code::configuration, position(path, e.source()) + std::string(e.description()),
+                is_utf8(*text) ? "" : "save it as UTF-8");
+  }
+  return out;
+}
+
+// ---------------------------------------------------------------- all together
+
+tl::expected<void, config_error> apply_given(const given_map& all, const std::string& home,
+                                             node_config& config) {
+  for (const auto& s : setting_table()) {
+    const auto at = all.find(s.name);
+    if (at == all.end()) continue;
+    const bool is_path = s.value == "DIR" || s.value == "FILE";
+    for (const auto& value : at->second.values)
+      if (auto ok = s.apply(config, is_path ? expand_home(value, home) : value); !ok)
+        return stop(at->second.code, at->second.where + ": " + ok.error().message, ok.error().hint);
+  }
+  return {};
+}
+
+/// The users' own certificate wins. Without one, their authority speaks for clients only.
+void take_own_tls(const config_sources& sources, node_config& config) {
+  auto& tls = config.tls;
+  if (!tls.cert.empty() || !tls.key.empty() || !has_own_tls(config.data_dir, sources)) return;
+  const auto folder = config.data_dir + "/tls/";
+  tls = {.ca = folder + "ca.pem",
+         .cert = folder + "node.pem",
+         .key = folder + "node.key",
+         .of_cluster = true,
+         .clients_ca = tls.ca};
+}
+
+}  // namespace
+
+bool has_own_tls(const std::string& data_dir, const config_sources& sources) {
+  const auto is_there = [&](const char* name) {
+    return sources.read_file(data_dir + "/tls/" + name).value_or("").starts_with("-----BEGIN ");
+  };
+  return sources.read_file && !data_dir.empty() &&
+         (is_there("authority.pem") || is_there("newest-ca.pem"));
+}
+
+config_sources system_sources() {
+  config_sources out;
+  out.home = home_directory();
+  for (char** at = environ; *at != nullptr; ++at) {
+    const std::string_view entry = *at;
+    const auto equals = entry.find('=');
+    if (equals == std::string_view::npos) continue;
+    const auto name = entry.substr(0, equals);
+    if (name.starts_with("BLIXARD_") || name == service_folder)
+      out.variables.emplace(name, entry.substr(equals + 1));
+  }
+  out.read_file = [](const std::string& path) { return read_named_file(path); };
+  return out;
+}
+
+tl::expected<node_request, config_error> parse_node_config(std::span<const std::string> args,
+                                                           const config_sources& sources) {
+  auto flags = parse_flags(args);
+  if (!flags) return tl::unexpected(flags.error());
+  node_request out;
+  out.help = flags->help;
+  if (out.help) return out;
+
+  if (flags->config_file.empty())
+    if (const auto at = sources.variables.find("BLIXARD_CONFIG"); at != sources.variables.end())
+      flags->config_file = bare(at->second);
+  given_map all;
+  if (!flags->config_file.empty()) {
+    auto file = settings_in(expand_home(flags->config_file, sources.home), sources);
+    if (!file) return tl::unexpected(file.error());
+    all = std::move(*file);
+  }
+  std::map<std::string_view, std::string> won;  // by variables, over the file
+  read_variables(sources, all, won);
+  out.warnings = unknown_variables(sources);
+  for (auto& [name, g] : flags->values) {
+    won.erase(name);
+    all[name] = std::move(g);
+  }
+  for (auto& [name, what] : won) out.warnings.push_back(std::move(what));
+
+  if (auto ok = apply_given(all, sources.home, out.config); !ok) return tl::unexpected(ok.error());
+  if (const auto at = sources.variables.find(service_folder);
+      out.config.data_dir.empty() && at != sources.variables.end())
+    out.config.data_dir = at->second;
+  take_own_tls(sources, out.config);
+  // Who lets the kernel choose the port of metrics has several nodes on this host.
+  if (auto& http = out.config.http; !http.is_chosen && http.address && out.config.metrics.port == 0)
+    http.address->port = 0;
+  if (auto ok = check_config(out.config); !ok) return tl::unexpected(ok.error());
+  // Prometheus usually asks from another host, so this is for the operator to decide.
+  if (!is_loopback(out.config.metrics))
+    out.warnings.push_back("metrics: " + to_string(out.config.metrics) +
+                           " is not a loopback address: whoever reaches it reads this node's "
+                           "metrics and health, without TLS or a password");
+  const auto number = to_string(out.config.id);
+  auto& called = out.config.name;
+  if (called.empty()) called = "node-" + number;
+  if (reads_as_node_number(called) && called != number && called != "node-" + number)
+    out.warnings.push_back(
+        "name: \"" + called +
+        "\" looks like the id of another node, so commands and answers refer to this one as node " +
+        number);
+  return out;
+}
+
+std::string node_usage() {
+  std::string out =
+      "usage: blixard node --id N --data-dir DIR [--bootstrap | --join HOST:PORT[,HOST:PORT...]]\n"
+      "                    [FLAG...]\n\n"
+      "Runs one node until SIGTERM. Flags win over variables, and variables win over the file.\n\n";
+  const auto row = [&out](const std::string& left, std::string_view right) {
+    out += "  " + left + std::string(left.size() < 28 ? 28 - left.size() : 1, ' ') +
+           std::string(right) + "\n";
+  };
+  row("--config FILE", "read settings from a TOML file (BLIXARD_CONFIG)");
+  row("--check", "check the settings and start nothing");
+  for (const auto& s : setting_table()) {
+    if (const auto heading = heading_before(s); !heading.empty())
+      out += "\n" + std::string(heading) + "\n";
+    const bool many = s.kind == setting_kind::list || s.kind == setting_kind::table;
+    row("--" + std::string(s.name) + (s.value.empty() ? "" : " ") + std::string(s.value) +
+            (many ? "..." : ""),
+        s.help);
+  }
+  out +=
+      "\nThe variable for --data-dir is BLIXARD_DATA_DIR, and its key in the file is data_dir. "
+      "The\n"
+      "others are named in the same way. Flags with ... take several values: repeat the flag,\n"
+      "separate them by commas in a variable, or write an array in the file.\n";
+  return out;
+}
+
+}  // namespace blixard

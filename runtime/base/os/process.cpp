@@ -1,0 +1,392 @@
+#include "runtime/base/os/process.hpp"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <spawn.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <charconv>
+#include <csignal>
+#include <cstdlib>
+#include <filesystem>
+#include <map>
+#include <memory>
+#include <sstream>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard {
+namespace {
+
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr int ask_every_ms = 200;
+
+/// What it reads: a file in memory that begins with the text, since nobody waits for its reader.
+unique_fd as_file(const std::string& text) {
+  if (text.empty()) return unique_fd{::open("/dev/null", O_RDONLY | O_CLOEXEC)};
+  unique_fd fd{::memfd_create("input", MFD_CLOEXEC)};
+  if (!fd || ::pwrite(fd.get(), text.data(), text.size(), 0) != static_cast<ssize_t>(text.size()))
+    return {};
+  return fd;
+}
+
+std::vector<std::string> environment_in_english() {
+  std::vector<std::string> out{"LC_ALL=C.UTF-8"};
+  for (char** at = environ; *at != nullptr; ++at)
+    if (const std::string_view one = *at;
+        !one.starts_with("LC_ALL=") && !one.starts_with("LANGUAGE="))
+      out.emplace_back(one);
+  return out;
+}
+
+/// With the signals of a fresh process. 0: it was not started.
+pid_t start(std::vector<std::string> argv, int input, int output, bool errors_only) {
+  posix_spawn_file_actions_t files;
+  posix_spawnattr_t how;
+  posix_spawn_file_actions_init(&files);
+  posix_spawnattr_init(&how);
+  posix_spawn_file_actions_adddup2(&files, input, 0);
+  posix_spawn_file_actions_adddup2(&files, output, 2);
+  if (errors_only)
+    posix_spawn_file_actions_addopen(&files, 1, "/dev/null", O_WRONLY, 0);
+  else
+    posix_spawn_file_actions_adddup2(&files, output, 1);
+  sigset_t set;
+  sigemptyset(&set);
+  posix_spawnattr_setsigmask(&how, &set);
+  sigaddset(&set, SIGPIPE);
+  posix_spawnattr_setsigdefault(&how, &set);
+  posix_spawnattr_setflags(&how, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
+  const auto environment = environment_in_english();
+  pid_t pid = 0;
+  const int failed = ::posix_spawn(&pid, argv[0].c_str(), &files, &how, pointers_to(argv).data(),
+                                   pointers_to(environment).data());
+  posix_spawnattr_destroy(&how);
+  posix_spawn_file_actions_destroy(&files);
+  return failed == 0 ? pid : 0;
+}
+
+/// Listens to one program until it has ended or was killed.
+class listener {
+ public:
+  listener(pid_t pid, unique_fd output, const program_options& how, program_result& result)
+      : how_(how),
+        result_(result),
+        pid_(pid),
+        process_(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))),
+        output_(std::move(output)) {}
+
+  void listen() {
+    bool lives = true;
+    while (lives && may_go_on()) {
+      std::array<pollfd, 2> on{{{output_.get(), POLLIN, 0}, {process_.get(), POLLIN, 0}}};
+      ::poll(on.data(), on.size(), pause_ms());
+      if (on[0].revents != 0 && take() == 0) output_.reset();
+      // A kernel without pidfds: silence is its end.
+      lives = process_ ? on[1].revents == 0 : static_cast<bool>(output_);
+    }
+    if (!lives) take_rest();
+    if (result_.output.size() > how_.output_max_bytes) cut();
+  }
+
+ private:
+  /// False: it was killed.
+  bool may_go_on() {
+    if (how_.goes_on && !is_told_ && !how_.goes_on()) {
+      is_told_ = true;
+      ::kill(pid_, SIGTERM);
+    }
+    const bool is_late = how_.limit > 0ms && steady::now() >= until_;
+    const bool is_enough =
+        !how_.enough.empty() && result_.output.find(how_.enough) != std::string::npos;
+    if (is_late) result_.late_after = how_.limit;
+    if (is_late || is_enough) ::kill(pid_, SIGKILL);
+    return !is_late && !is_enough;
+  }
+
+  [[nodiscard]] int pause_ms() const {
+    if (how_.limit == 0ms) return ask_every_ms;
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(until_ - steady::now());
+    const auto ms = static_cast<int>(std::max(left, 0ms).count());
+    return how_.goes_on ? std::min(ms, ask_every_ms) : ms;
+  }
+
+  /// How many bytes; 0: it says nothing more.
+  std::size_t take() {
+    std::array<char, 16384> block{};
+    const auto n = ::read(output_.get(), block.data(), block.size());
+    if (n <= 0) return 0;
+    result_.output.append(block.data(), static_cast<std::size_t>(n));
+    // Not with each block: that moves all that is kept.
+    if (result_.output.size() > 2 * how_.output_max_bytes) cut();
+    return static_cast<std::size_t>(n);
+  }
+
+  /// No more than is there now: what it left in the background may go on talking.
+  void take_rest() {
+    int there = 0;
+    if (output_) ::ioctl(output_.get(), FIONREAD, &there);
+    auto left = static_cast<std::size_t>(there);
+    for (std::size_t n = 1; left > 0 && n > 0; left -= std::min(left, n)) n = take();
+  }
+
+  void cut() {
+    result_.output.erase(0, result_.output.size() - how_.output_max_bytes);
+    result_.is_cut = true;
+  }
+
+  const program_options& how_;
+  program_result& result_;
+  const pid_t pid_;
+  const unique_fd process_;
+  unique_fd output_;
+  const steady::time_point until_ = steady::now() + how_.limit;
+  bool is_told_ = false;
+};
+
+struct close_dir {
+  void operator()(DIR* d) const noexcept { ::closedir(d); }
+};
+using dir_handle = std::unique_ptr<DIR, close_dir>;
+
+/// The number that is the whole of `text`.
+std::optional<pid_t> parse_pid(std::string_view text) {
+  pid_t pid = 0;
+  const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), pid);
+  if (failed != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  return pid;
+}
+
+bool has_open(pid_t pid, dev_t device, ino_t inode) {
+  const std::string base = "/proc/" + std::to_string(pid) + "/fd";
+  const dir_handle dir{::opendir(base.c_str())};
+  if (!dir) return false;
+  while (const dirent* item = ::readdir(dir.get())) {
+    struct stat info {};
+    if (item->d_name[0] == '.') continue;
+    if (::fstatat(::dirfd(dir.get()), item->d_name, &info, 0) != 0) continue;
+    if (info.st_dev == device && info.st_ino == inode) return true;
+  }
+  return false;
+}
+
+std::vector<pid_t> all_processes() {
+  std::vector<pid_t> result;
+  const dir_handle proc{::opendir("/proc")};
+  if (!proc) return result;
+  while (const dirent* item = ::readdir(proc.get()))
+    if (const auto pid = parse_pid(item->d_name)) result.push_back(*pid);
+  return result;
+}
+
+/// The fields of /proc/PID/stat that are used here.
+struct process_stat {
+  char state = 0;
+  pid_t parent = 0;
+  std::uint64_t start_time = 0;
+};
+
+/// `folder`: its folder in /proc, of a process or of a thread.
+std::optional<process_stat> read_stat(const std::string& folder) {
+  const auto text = read_file(folder + "/stat", 4096);
+  if (!text) return std::nullopt;
+  // The name (field 2) is in parentheses and may hold anything: count from the last one.
+  const auto close = text->rfind(')');
+  if (close == std::string::npos) return std::nullopt;
+  std::istringstream in{text->substr(close + 1)};
+  process_stat result;
+  in >> result.state >> result.parent;
+  std::string skipped;
+  for (int field = 5; field < 22; ++field) in >> skipped;
+  in >> result.start_time;
+  if (!in) return std::nullopt;
+  return result;
+}
+
+std::optional<process_stat> read_stat(pid_t pid) {
+  return read_stat("/proc/" + std::to_string(pid));
+}
+
+/// Their folders in /proc.
+std::vector<std::string> threads_of(pid_t pid) {
+  std::vector<std::string> result;
+  std::error_code gone;
+  const auto all = "/proc/" + std::to_string(pid) + "/task";
+  for (std::filesystem::directory_iterator thread{all, gone}, end; !gone && thread != end;
+       thread.increment(gone))
+    result.push_back(thread->path().string());
+  return result;
+}
+
+bool is_still(char state) { return std::string_view{"TtZX"}.find(state) != std::string_view::npos; }
+
+/// By the kernel's own lists: a look at all processes takes long where there are thousands.
+/// Nothing: it has none. Exact while nobody of them ends.
+std::optional<std::vector<pid_t>> listed_children_of(pid_t parent) {
+  std::vector<pid_t> result;
+  for (const auto& thread : threads_of(parent)) {
+    const auto list = read_file(thread + "/children");
+    if (!list && ::access(thread.c_str(), F_OK) == 0) return std::nullopt;
+    std::istringstream in{list.value_or("")};
+    for (pid_t pid = 0; in >> pid;) result.push_back(pid);
+  }
+  return result;
+}
+
+std::multimap<pid_t, pid_t> processes_by_parent() {
+  std::multimap<pid_t, pid_t> result;
+  for (const pid_t pid : all_processes())
+    if (const auto stat = read_stat(pid)) result.emplace(stat->parent, pid);
+  return result;
+}
+
+}  // namespace
+
+std::string program_result::last_line() const {
+  const auto end = output.find_last_not_of(" \r\n");
+  if (end == std::string::npos) return {};
+  const auto newline = output.rfind('\n', end);
+  return output.substr(newline + 1, end - newline);
+}
+
+std::string program_result::reason() const {
+  if (is_missing) return "it is not installed";
+  std::string ended;
+  if (late_after > 0ms)
+    ended = "it was killed after " + std::to_string(late_after / 1s) + " s: it took too long";
+  else if (signal == SIGKILL)
+    ended = "it was killed, by another process or because the host ran out of memory";
+  else if (signal != 0)
+    ended = "signal " + std::to_string(signal) + " terminated it";
+  const auto words = last_line();
+  if (!ended.empty()) return words.empty() ? ended : ended + "; it said: " + words;
+  if (!words.empty()) return words;
+  return exit_code < 0
+             ? "it could not be started"
+             : "it exited with code " + std::to_string(exit_code) + " and printed nothing";
+}
+
+std::string find_program(std::string_view name) {
+  const char* path = ::getenv("PATH");  // NOLINT(concurrency-mt-unsafe): nothing here sets any
+  std::istringstream folders{std::string{path == nullptr ? "" : path} +
+                             ":/usr/sbin:/sbin:/usr/bin:/bin:/usr/local/bin"};
+  for (std::string folder; std::getline(folders, folder, ':');) {
+    const auto file = folder + "/" + std::string{name};
+    std::error_code failed;
+    if (!folder.empty() && ::access(file.c_str(), X_OK) == 0 &&
+        std::filesystem::is_regular_file(file, failed))
+      return file;
+  }
+  return {};
+}
+
+program_result run_program(const std::vector<std::string>& argv, const program_options& how) {
+  program_result result;
+  auto words = argv;
+  if (words[0].find('/') == std::string::npos) words[0] = find_program(words[0]);
+  result.is_missing = ::access(words[0].c_str(), F_OK) != 0;
+  std::array<int, 2> fds{};
+  const auto input = as_file(how.input);
+  if (result.is_missing || !input || ::pipe2(fds.data(), O_CLOEXEC) != 0) return result;
+  unique_fd heard{fds[0]};
+  unique_fd said{fds[1]};
+  const pid_t pid = start(words, input.get(), said.get(), how.errors_only);
+  said.reset();
+  if (pid == 0) return result;
+  listener{pid, std::move(heard), how, result}.listen();
+  int status = 0;
+  while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+  }
+  if (WIFEXITED(status)) result.exit_code = WEXITSTATUS(status);
+  if (WIFSIGNALED(status)) result.signal = WTERMSIG(status);
+  return result;
+}
+
+std::vector<char*> pointers_to(const std::vector<std::string>& words) {
+  std::vector<char*> out;
+  out.reserve(words.size() + 1);
+  for (const auto& word : words) out.push_back(const_cast<char*>(word.c_str()));  // NOLINT
+  out.push_back(nullptr);
+  return out;
+}
+
+std::optional<std::uint64_t> process_start_time(pid_t pid) {
+  const auto stat = read_stat(pid);
+  if (!stat || stat->state == 'Z' || stat->state == 'X') return std::nullopt;
+  return stat->start_time;
+}
+
+std::vector<pid_t> children_of(pid_t parent) {
+  std::vector<pid_t> result;
+  for (const pid_t pid : all_processes()) {
+    const auto stat = read_stat(pid);
+    if (stat && stat->parent == parent) result.push_back(pid);
+  }
+  return result;
+}
+
+std::vector<descendant> descendants_of(pid_t ancestor) {
+  std::optional<std::multimap<pid_t, pid_t>> all;  // by parent; one look at all processes
+  const auto children = [&all](pid_t parent) {
+    if (!all)
+      if (auto listed = listed_children_of(parent)) return std::move(*listed);
+    if (!all) all = processes_by_parent();
+    std::vector<pid_t> found;
+    for (auto [child, end] = all->equal_range(parent); child != end; ++child)
+      found.push_back(child->second);
+    return found;
+  };
+  std::vector<descendant> result;
+  std::vector<pid_t> parents{ancestor};
+  for (std::size_t i = 0; i < parents.size(); ++i)
+    for (const pid_t pid : children(parents[i]))
+      if (const auto stat = read_stat(pid)) {
+        // The state is that of the first thread. The others are told one after the other.
+        result.push_back(
+            {pid, stat->start_time, is_still(stat->state) && awake_threads_of(pid).empty()});
+        parents.push_back(pid);
+      }
+  return result;
+}
+
+std::vector<awake_thread> awake_threads_of(pid_t pid) {
+  std::vector<awake_thread> result;
+  for (const auto& thread : threads_of(pid))
+    if (const auto stat = read_stat(thread); stat && !is_still(stat->state))
+      result.push_back({std::stoi(thread.substr(thread.rfind('/') + 1)), stat->state == 'D'});
+  return result;
+}
+
+unique_fd open_process(pid_t pid, std::uint64_t start_time) {
+  if (pid <= 0) return {};
+  unique_fd fd{static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))};
+  // Compared after opening: a pid that was reused in between has another start time.
+  if (!fd || process_start_time(pid) != start_time) return {};
+  return fd;
+}
+
+void kill_process(const unique_fd& pidfd) noexcept {
+  if (pidfd) ::syscall(SYS_pidfd_send_signal, pidfd.get(), SIGKILL, nullptr, 0);
+}
+
+std::vector<pid_t> holders_of(const std::string& path) {
+  std::vector<pid_t> result;
+  struct stat info {};
+  if (::stat(path.c_str(), &info) != 0) return result;
+  for (const pid_t pid : all_processes())
+    if (pid != ::getpid() && has_open(pid, info.st_dev, info.st_ino)) result.push_back(pid);
+  return result;
+}
+
+}  // namespace blixard

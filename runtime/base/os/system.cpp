@@ -1,0 +1,115 @@
+#include "runtime/base/os/system.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <filesystem>
+#include <system_error>
+
+namespace blixard {
+namespace {
+
+tl::expected<void, error> write_all(int fd, std::string_view text, const std::string& path) {
+  while (!text.empty()) {
+    const ssize_t n = ::write(fd, text.data(), text.size());
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return tl::unexpected(system_error("cannot write " + path));
+    text.remove_prefix(static_cast<std::size_t>(n));
+  }
+  return {};
+}
+
+}  // namespace
+
+std::string system_text(int code) { return std::generic_category().message(code); }
+
+errc errc_of_system(int code) noexcept {
+  switch (code) {
+    case ENOENT:
+      return errc::not_found;
+    case ENOSPC:
+    case EDQUOT:
+      return errc::disk_full;
+    case EACCES:
+    case EPERM:
+      return errc::permission_denied;
+    default:
+      return errc::internal;
+  }
+}
+
+error system_error(const std::string& what, int code) {
+  return make_error(errc_of_system(code), what + ": " + system_text(code));
+}
+
+tl::expected<std::string, error> read_file(const std::string& path, std::size_t max_bytes) {
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!fd) return tl::unexpected(system_error("cannot open " + path));
+  std::string text;
+  std::array<char, 16384> block{};
+  while (text.size() < max_bytes) {
+    const ssize_t n =
+        ::read(fd.get(), block.data(), std::min(block.size(), max_bytes - text.size()));
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return tl::unexpected(system_error("cannot read " + path));
+    if (n == 0) break;
+    text.append(block.data(), static_cast<std::size_t>(n));
+  }
+  return text;
+}
+
+tl::expected<void, error> write_file(const std::string& path, std::string_view text, bool durable) {
+  const std::string temporary = path + ".tmp";
+  {
+    const unique_fd fd{::open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+    if (!fd) return tl::unexpected(system_error("cannot create " + temporary));
+    if (auto written = write_all(fd.get(), text, temporary); !written) return written;
+    if (durable && ::fdatasync(fd.get()) != 0)
+      return tl::unexpected(system_error("cannot sync " + temporary));
+  }
+  if (::rename(temporary.c_str(), path.c_str()) != 0)
+    return tl::unexpected(system_error("cannot rename to " + path));
+  if (!durable) return {};
+  const auto folder = std::filesystem::path(path).parent_path();
+  return sync_path(folder.empty() ? "." : folder.string());
+}
+
+tl::expected<void, error> overwrite_file(const std::string& path, std::string_view text,
+                                         bool durable) {
+  const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  struct stat info {};
+  if (!fd || ::fstat(fd.get(), &info) != 0)
+    return tl::unexpected(system_error("cannot open " + path));
+  std::string padded{text};
+  padded.resize(std::max(padded.size(), static_cast<std::size_t>(info.st_size)), ' ');
+  if (auto written = write_all(fd.get(), padded, path); !written) return written;
+  if (durable && ::fdatasync(fd.get()) != 0)
+    return tl::unexpected(system_error("cannot sync " + path));
+  return {};
+}
+
+tl::expected<void, error> make_folder(const std::string& path) {
+  if (::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST) return {};
+  return tl::unexpected(system_error("cannot make " + path));
+}
+
+tl::expected<void, error> sync_path(const std::string& path) {
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!fd || ::fsync(fd.get()) != 0) return tl::unexpected(system_error("cannot sync " + path));
+  return {};
+}
+
+tl::expected<unique_fd, error> take_lock(const std::string& path) {
+  unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
+  if (!fd) return tl::unexpected(system_error("cannot open " + path));
+  if (::flock(fd.get(), LOCK_EX | LOCK_NB) == 0) return fd;
+  if (errno == EWOULDBLOCK) return tl::unexpected(make_error(errc::conflict, path + " is held"));
+  return tl::unexpected(system_error("cannot lock " + path));
+}
+
+}  // namespace blixard

@@ -1,0 +1,210 @@
+#include "runtime/base/text/backup_target.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "runtime/base/text/units.hpp"
+
+namespace blixard {
+namespace {
+
+using checked = tl::expected<void, error>;
+
+constexpr const char* url_forms =
+    "a target is s3://HOST/BUCKET/FOLDER, sftp://USER@HOST/FOLDER, or /FOLDER on all nodes";
+
+tl::unexpected<error> wrong(std::string message, std::string hint) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+/// Letters, digits and `others`.
+bool is_made_of(std::string_view text, std::string_view others) {
+  return std::ranges::all_of(text, [others](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           others.find(c) != std::string_view::npos;
+  });
+}
+
+/// These become arguments of `ssh`: none may look like an option.
+bool is_word(std::string_view text, std::string_view others) {
+  return !text.empty() && text.front() != '-' && is_made_of(text, others);
+}
+
+bool take_prefix(std::string_view& text, std::string_view prefix) {
+  const bool has = text.starts_with(prefix);
+  if (has) text.remove_prefix(prefix.size());
+  return has;
+}
+
+/// [USER@]HOST[:PORT]. A password in it would be shown wherever the target is.
+checked take_server(std::string_view server, backup_target& to) {
+  if (const auto at = server.rfind('@'); at != std::string_view::npos) {
+    to.user = server.substr(0, at);
+    server.remove_prefix(at + 1);
+    if (to.is == backup_target::kind::s3 || !is_word(to.user, "._-"))
+      return wrong("the target has a password or an unusable name before its '@'",
+                   "keys belong in the file of --secrets");
+  }
+  if (const auto colon = server.rfind(':');
+      colon != std::string_view::npos && !server.ends_with(']')) {
+    to.port = server.substr(colon + 1);
+    server = server.substr(0, colon);
+    if (parse_unsigned(to.port, UINT16_MAX).value_or(0) == 0)
+      return wrong("the target's port is not a number from 1 to 65535", url_forms);
+  }
+  to.host = server;
+  const bool is_ipv6 = server.size() > 2 && server.starts_with('[') && server.ends_with(']') &&
+                       is_word(server.substr(1, server.size() - 2), ":.");
+  if (!is_ipv6 && !is_word(server, "._-")) return wrong("the target names no host", url_forms);
+  if (to.is == backup_target::kind::sftp && to.user.empty())
+    return wrong("the target names no user", url_forms);
+  return {};
+}
+
+std::string_view next_line(std::string_view& text) {
+  const auto line = text.substr(0, text.find_first_of("\r\n"));
+  text.remove_prefix(line.size());
+  text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<std::size_t>(text.size(), 1));
+  return line;
+}
+
+std::string_view trimmed(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+  return text.substr(0, text.find_last_not_of(" \t") + 1);
+}
+
+/// As a shell reads NAME='VALUE'.
+std::string_view unquoted(std::string_view value) {
+  const bool has_quotes = value.size() >= 2 && value.front() == value.back() &&
+                          (value.front() == '"' || value.front() == '\'');
+  return has_quotes ? value.substr(1, value.size() - 2) : value;
+}
+
+/// A shell would read NAME=VALUE # TEXT without the text, and systemd with it.
+bool may_have_comment(std::string_view line) {
+  const auto value = trimmed(line.substr(line.find('=') + 1));
+  return unquoted(value) == value && (value.find(" #") != std::string_view::npos ||
+                                      value.find("\t#") != std::string_view::npos);
+}
+
+/// False: it is no such line.
+bool take_setting(std::string_view line, backup_target& to) {
+  static constexpr std::array<std::pair<std::string_view, std::string backup_target::*>, 4> names{
+      {{"RESTIC_PASSWORD=", &backup_target::passphrase},
+       {"AWS_ACCESS_KEY_ID=", &backup_target::access_key},
+       {"AWS_SECRET_ACCESS_KEY=", &backup_target::secret_key},
+       {"AWS_DEFAULT_REGION=", &backup_target::region}}};
+  take_prefix(line, "export ");
+  for (const auto& [name, member] : names)
+    if (take_prefix(line, name)) {
+      to.*member = trimmed(unquoted(trimmed(line)));  // restic trims a passphrase, too
+      return true;
+    }
+  return false;
+}
+
+/// HOST TYPE KEY. The keys count for the target's host, by whichever name they were scanned.
+bool take_host_key(std::string_view line, backup_target& to) {
+  for (const std::string_view type : {" ssh-", " ecdsa-"})
+    if (const auto at = line.find(type); at != std::string_view::npos && at == line.find(' ')) {
+      to.known_hosts += "*" + std::string{line.substr(at)} + "\n";
+      return true;
+    }
+  return false;
+}
+
+checked take_secrets(std::string_view text, backup_target& to) {
+  std::string* block = nullptr;  // of PEM, that has begun
+  for (int number = 1; !text.empty(); ++number) {
+    const auto line = trimmed(next_line(text));
+    if (line.starts_with("-----BEGIN "))
+      block = line.ends_with("PRIVATE KEY-----") ? &to.ssh_key : &to.authority;
+    if (block != nullptr) {
+      *block += std::string{line} + "\n";
+      if (line.starts_with("-----END ")) block = nullptr;
+    } else if (line.empty() || line.starts_with('#')) {
+      continue;
+    } else if (const bool is_setting = take_setting(line, to);
+               is_setting && may_have_comment(line)) {
+      return wrong("line " + std::to_string(number) + " of the secrets has a # behind its value",
+                   "give a comment a line of its own, or put the whole value in quotes");
+    } else if (!is_setting && !take_host_key(line, to)) {
+      return wrong("line " + std::to_string(number) + " of the secrets is not understood",
+                   "lines are RESTIC_PASSWORD=..., AWS_ACCESS_KEY_ID=..., "
+                   "AWS_SECRET_ACCESS_KEY=..., AWS_DEFAULT_REGION=..., a private key, a "
+                   "certificate, or what `ssh-keyscan` prints");
+    }
+  }
+  if (block != nullptr) return wrong("a key or certificate in the secrets has no END line", {});
+  return {};
+}
+
+/// Without keys that it can read, restic would ask a cloud's metadata address for some.
+checked check_s3_keys(const backup_target& t) {
+  if (t.access_key.empty() || t.secret_key.empty())
+    return wrong("the secrets have no keys for S3",
+                 "add the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=...");
+  if (!is_made_of(t.access_key + t.secret_key, "+/=_-.,:@!*^~$&?") || !is_made_of(t.region, "-_"))
+    return wrong("a key or the region for S3 has a character that cannot be passed on",
+                 "keys have letters, digits and +/=_-.,:@!*^~$&?");
+  return {};
+}
+
+checked check_ssh_keys(const backup_target& t) {
+  if (t.ssh_key.empty())
+    return wrong("the secrets have no private key for SFTP",
+                 "append one that has no passphrase: cat KEY >> FILE");
+  if (t.known_hosts.empty())
+    return wrong("the secrets do not have the key of the host " + t.host,
+                 "append it: ssh-keyscan " + (t.port.empty() ? "" : "-p " + t.port + " ") + t.host +
+                     " >> FILE");
+  return {};
+}
+
+}  // namespace
+
+tl::expected<backup_target, error> check_target_url(std::string_view url) {
+  while (url.ends_with('/')) url.remove_suffix(1);
+  if (url.size() > target_url_max_bytes) return wrong("the target's name is too long", url_forms);
+  backup_target out;
+  out.url = url;
+  out.tls = !take_prefix(url, "s3+http://");
+  if (!out.tls || take_prefix(url, "s3://"))
+    out.is = backup_target::kind::s3;
+  else if (take_prefix(url, "sftp://"))
+    out.is = backup_target::kind::sftp;
+  else if (!url.starts_with('/'))
+    return wrong("the target is neither a known URL nor an absolute path", url_forms);
+  const auto slash = std::min(url.find('/'), url.size());
+  if (out.is != backup_target::kind::folder)
+    if (auto ok = take_server(url.substr(0, slash), out); !ok) return tl::unexpected(ok.error());
+  out.path = url.substr(slash);
+  if (out.path.empty())
+    return wrong(out.is == backup_target::kind::s3 ? "the target names no bucket"
+                                                   : "the target names no folder",
+                 url_forms);
+  const auto has = [&](const char* part) {
+    return (out.path + "/").find(part) != std::string::npos;
+  };
+  if (!is_made_of(out.path, "/._-+=,@") || has("//") || has("/./") || has("/../"))
+    return wrong("the target's folder is not a plain path",
+                 "it has letters, digits and /._-+=,@ and no part that is empty, '.' or '..'");
+  return out;
+}
+
+tl::expected<backup_target, error> parse_target(std::string_view url, std::string_view secrets) {
+  auto out = check_target_url(url);
+  if (!out) return out;
+  if (secrets.size() > target_secrets_max_bytes)
+    return wrong("the secrets have more than " + format_size(target_secrets_max_bytes), {});
+  auto ok = take_secrets(secrets, *out);
+  if (ok && out->passphrase.empty())
+    ok = wrong("the secrets have no passphrase", "add the line RESTIC_PASSWORD=...");
+  if (ok && out->is == backup_target::kind::s3) ok = check_s3_keys(*out);
+  if (ok && out->is == backup_target::kind::sftp) ok = check_ssh_keys(*out);
+  if (!ok) return tl::unexpected(ok.error());
+  return out;
+}
+
+}  // namespace blixard

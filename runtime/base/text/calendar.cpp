@@ -1,0 +1,92 @@
+// See calendar.hpp.
+#include "runtime/base/text/calendar.hpp"
+
+#include <date/tz.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <exception>
+
+namespace blixard::calendar {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::minutes;
+
+constexpr std::uint32_t all_weekdays = 0x7f;
+constexpr std::int64_t latest_ms = 250'000'000'000'000;  // in the year 9892: dates have 8 digits
+
+/// Null: UTC.
+const date::time_zone* find_zone(std::string_view name) {
+  if (name == "UTC") return nullptr;
+  try {
+    const auto* zone = date::locate_zone(name);
+    (void)zone->get_info(date::sys_seconds{});  // reads its file
+    return zone;
+  } catch (const std::exception&) {  // the library has no other way to say that there is none
+    return nullptr;
+  }
+}
+
+date::local_seconds local_time(const date::time_zone* zone, std::int64_t unix_ms) {
+  const date::sys_seconds at{std::chrono::seconds{unix_ms / 1000}};
+  return zone != nullptr ? zone->to_local(at) : date::local_seconds{at.time_since_epoch()};
+}
+
+std::uint32_t date_of(date::local_days day) {
+  const date::year_month_day d{day};
+  return static_cast<std::uint32_t>(static_cast<int>(d.year())) * 10000 +
+         static_cast<unsigned>(d.month()) * 100 + static_cast<unsigned>(d.day());
+}
+
+/// From the day before `unix_ms` forwards (`step` 1), or from the day after it backwards (-1).
+occurrence search(const schedule& when, std::int64_t unix_ms, int step) {
+  const auto now_ms = std::clamp<std::int64_t>(unix_ms, 0, latest_ms);
+  const auto* zone = find_zone(when.zone);
+  const auto weekdays = (when.weekdays & all_weekdays) == 0 ? all_weekdays : when.weekdays;
+  const auto today = date::floor<date::days>(local_time(zone, now_ms));
+  for (auto day = today - date::days{step};; day += date::days{step}) {
+    if ((weekdays >> (date::weekday{day}.iso_encoding() - 1) & 1U) == 0) continue;
+    const date::local_seconds local = day + minutes{when.minute};
+    const auto at = zone != nullptr ? zone->to_sys(local, date::choose::earliest).time_since_epoch()
+                                    : local.time_since_epoch();
+    const std::int64_t at_ms = milliseconds{at}.count();
+    if ((at_ms > now_ms) == (step > 0)) return {date_of(day), at_ms};
+  }
+}
+
+}  // namespace
+
+occurrence next_after(const schedule& when, std::int64_t unix_ms) {
+  return search(when, unix_ms, 1);
+}
+
+occurrence last_until(const schedule& when, std::int64_t unix_ms) {
+  return search(when, unix_ms, -1);
+}
+
+std::uint32_t date_at(std::string_view zone, std::int64_t unix_ms) {
+  const auto at = local_time(find_zone(zone), std::clamp<std::int64_t>(unix_ms, 0, latest_ms));
+  return date_of(date::floor<date::days>(at));
+}
+
+std::string local_text(std::string_view zone, std::int64_t unix_ms) {
+  return date::format("%a %F %R",
+                      local_time(find_zone(zone), std::clamp<std::int64_t>(unix_ms, 0, latest_ms)));
+}
+
+bool is_known_zone(std::string_view zone) { return zone == "UTC" || find_zone(zone) != nullptr; }
+
+std::string own_zone() {
+  std::string name;
+  if (const char* given = std::getenv("TZ")) name = given[0] == ':' ? given + 1 : given;
+  try {
+    if (!is_known_zone(name)) name = date::current_zone()->name();
+  } catch (const std::exception&) {
+    return "UTC";
+  }
+  return name == "Etc/UTC" ? "UTC" : name;
+}
+
+}  // namespace blixard::calendar

@@ -1,0 +1,244 @@
+// Names and their roles, and `whoami`: grammar, requests, answers.
+#include "runtime/cli/commands/cluster/access.hpp"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+using grant_list = google::protobuf::RepeatedPtrField<pb::Access::Grant>;
+
+constexpr std::array<std::string_view, 4> role_names{"none", "viewer", "operator", "admin"};
+
+constexpr arg_spec holder{.name = "NAME", .kind = completes::listed, .choices = "access"};
+constexpr std::array holder_arg{holder};
+constexpr std::array grant_args{
+    holder,
+    arg_spec{.name = "ROLE", .kind = completes::choice, .choices = "viewer|operator|admin"}};
+constexpr std::array grant_flags{
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "where the role holds; '*': in all tenants, and for what belongs to none",
+              .kind = completes::name}};
+constexpr std::array revoke_flags{flag_spec{.name = "--tenant",
+                                            .value = "T",
+                                            .help = "only the role in this tenant [all its roles]",
+                                            .kind = completes::name}};
+constexpr std::array access_list_flags{limit, after, stale};
+
+result set_access(const invocation& i, const request_context& c) {
+  if (auto ok = check_name_or_star("", i.arg(0)); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& wanted = *command.mutable_access_set();
+  wanted.set_name(i.args[0]);
+  wanted.set_forget(i.spec->verb == "delete");
+  if (const auto where = i.value("--tenant")) {
+    if (auto ok = check_name_or_star("--tenant: ", *where); !ok) return tl::unexpected(ok.error());
+    wanted.set_tenant(*where);
+  }
+  if (i.spec->verb != "grant") return propose(frame_kind::command, command, c);
+  if (wanted.tenant().empty())
+    return refuse("a role needs a tenant", "such as --tenant default, or --tenant '*' for all");
+  wanted.set_role(
+      static_cast<pb::Role>(std::ranges::find(role_names, i.arg(1)) - role_names.begin()));
+  return propose(frame_kind::command, command, c);
+}
+
+result list_access(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_access_list()->set_limit(*most);
+  query.mutable_access_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+result whoami(const invocation& i, const request_context& c) {
+  pb::Query query;
+  query.mutable_whoami();
+  return ask(query, i, c);
+}
+
+std::unique_ptr<procedure> make_access_change(const procedure_plan& plan) {
+  return std::make_unique<rights_procedure>(plan);
+}
+
+/// Without a row "*" is admin. Only an admin of all tenants can tell that from a row that he does
+/// not see; he gets it listed as if it had one.
+class access_listing final : public rights_procedure {
+ public:
+  using rights_procedure::rights_procedure;
+
+ private:
+  task::step take(command_result got, task_clock now) override {
+    if (!got.ok()) return finish_with(std::move(got));
+    if (!got.answer->has_caller()) {
+      const auto& rows = got.answer->access().items();
+      if (inv_.value("--after").value_or("") >= star || (!rows.empty() && rows[0].name() == star))
+        return finish_with(std::move(got));
+      listed_ = std::move(got);
+      return ask_who(now);
+    }
+    const auto& own = got.answer->caller().grants();
+    const auto all = std::ranges::find_if(
+        own, [](const auto& g) { return g.tenant() == star && g.role() == pb::ROLE_ADMIN; });
+    if (all == own.end()) return finish_with(std::move(listed_));
+    auto whole = std::make_shared<pb::Answer>(*listed_.answer);
+    auto& rows = *whole->mutable_access()->mutable_items();
+    auto& anybody = *rows.Add();
+    anybody.set_name(std::string{star});
+    *anybody.add_grants() = *all;
+    std::rotate(rows.pointer_begin(), rows.pointer_end() - 1, rows.pointer_end());
+    listed_.answer = std::move(whole);
+    return finish_with(std::move(listed_));
+  }
+
+  command_result listed_;
+};
+
+std::unique_ptr<procedure> make_access_list(const procedure_plan& plan) {
+  return std::make_unique<access_listing>(plan);
+}
+
+// ---------------------------------------------------------------- answers
+
+std::string role_name(pb::Role role) {
+  const auto number = static_cast<std::size_t>(role);
+  return number < role_names.size() ? std::string{role_names[number]} : std::to_string(number);
+}
+
+/// "operator in shop, viewer in crm"
+std::string grants_text(const grant_list& grants) {
+  std::string out;
+  for (const auto& g : grants)
+    out += (out.empty() ? "" : ", ") + role_name(g.role()) + " in " +
+           (g.tenant() == star ? "all tenants" : g.tenant());
+  return out.empty() ? "no role" : out;
+}
+
+json grants_json(const grant_list& grants) {
+  json out = json::array();
+  for (const auto& g : grants)
+    out.push_back({{"tenant", g.tenant()}, {"role", role_name(g.role())}});
+  return out;
+}
+
+json access_json(const pb::Access& row) {
+  return {{"name", row.name()}, {"roles", grants_json(row.grants())}};
+}
+
+bool is_of_one_name(const pb::AccessItems& rows, const invocation* inv) {
+  return inv != nullptr && inv->spec->verb != "list" && rows.items_size() == 1;
+}
+
+std::string access_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+  const auto& rows = r.answer->access();
+  if (is_of_one_name(rows, &inv))
+    return rows.items(0).name() + ": " + grants_text(rows.items(0).grants()) + "\n";
+  if (rows.items().empty()) return "no names\n";
+  text_table table({"NAME", "ROLES"});
+  for (const auto& row : rows.items()) table.add({row.name(), grants_text(row.grants())});
+  auto out = table.str();
+  if (const auto& first = rows.items(0); first.name() == star)
+    out += std::string{"* is every name that is not listed"} +
+           (first.grants().empty() ? "\n" : "; `access revoke '*'` shuts them out\n");
+  return out + more_text(rows.truncated(), rows.next());
+}
+
+std::string caller_text(const pb::Caller& caller) {
+  const auto& who = caller.who();
+  std::string out = who.node() != 0      ? "node " + std::to_string(who.node())
+                    : who.name().empty() ? "anybody"
+                                         : who.name();
+  if (!who.token().empty())
+    out += " (token " + who.token() + ", ends " + format_utc(caller.ends_ms()) + ")";
+  else if (!who.name().empty())
+    out += " (certificate)";
+  const bool borrows = caller.as_anybody() && !who.name().empty() && !caller.grants().empty();
+  return out + ": " + grants_text(caller.grants()) +
+         (borrows ? ", as every name without roles of its own\n" : "\n");
+}
+
+json caller_json(const pb::Caller& caller) {
+  return {{"name", caller.who().name()},       {"node", caller.who().node()},
+          {"token", caller.who().token()},     {"ends_ms", caller.ends_ms()},
+          {"as_anybody", caller.as_anybody()}, {"roles", grants_json(caller.grants())}};
+}
+
+}  // namespace
+
+checked check_name_or_star(std::string_view what, std::string_view text) {
+  if (text == star || is_dns_label(text)) return {};
+  return refuse(std::string{what} + build::quoted(text) + " is not a name", label_hint(text));
+}
+
+task::step rights_procedure::start(task_clock now) {
+  constexpr std::uint32_t patience_ms = 1000;
+  until_ = deadline{now, timeout_ms_};
+  patience_ = deadline{now, std::min(patience_ms, timeout_ms_ / 2)};
+  return begin(now);
+}
+
+task::step rights_procedure::on_reply(const reply& r, task_clock now, std::size_t /*which*/) {
+  constexpr std::uint32_t pause_ms = 100;
+  auto next = take(result_of(r), now);
+  if (!next.result || next.result->failure.code != errc::unsupported || patience_.passed(now))
+    return next;
+  return {.what = task::step::kind::wait, .wait_ms = pause_ms};
+}
+
+task::step rights_procedure::begin(task_clock now) {
+  return send_one(inv_.spec->build(inv_, context(now)));
+}
+
+task::step rights_procedure::take(command_result got, task_clock /*now*/) {
+  return finish_with(std::move(got));
+}
+
+request_context rights_procedure::context(task_clock now) const {
+  return {now.wall_ms, op_.client, op_.seq, until_.left_ms(now)};
+}
+
+task::step rights_procedure::ask_who(task_clock now) const {
+  return send_one(whoami(inv_, context(now)));
+}
+
+const noun& access_noun() {
+  static const noun all{
+      .commands = {{"access", "grant", grant_args, grant_flags, "give a name a role in a tenant",
+                    "access grant alice operator --tenant shop", action::request, set_access,
+                    make_access_change},
+                   {"access", "revoke", holder_arg, revoke_flags,
+                    "take roles from a name; '*' is every name that is not listed",
+                    "access revoke alice --tenant shop", action::request, set_access,
+                    make_access_change},
+                   {"access", "list", no_args, access_list_flags, "list the names and their roles",
+                    "access list", action::request, list_access, make_access_list},
+                   {"access", "delete", holder_arg, no_flags,
+                    "forget a name: it has what '*' has from then on", "access delete alice",
+                    action::request, set_access, make_access_change},
+                   {"", "whoami", no_args, stale_flag, "show who you are, and your roles", "whoami",
+                    action::request, whoami}},
+      .views = {{pb::Answer::kAccessFieldNumber, access_text,
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& rows = r.answer->access();
+                   if (is_of_one_name(rows, inv)) return access_json(rows.items(0));
+                   return page_json("names", rows.items(), access_json, rows.truncated(),
+                                    rows.next());
+                 }},
+                plain_view<&pb::Answer::caller, caller_text, caller_json>(
+                    pb::Answer::kCallerFieldNumber)}};
+  return all;
+}
+
+}  // namespace blixard::repl

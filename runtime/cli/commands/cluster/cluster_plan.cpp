@@ -1,0 +1,327 @@
+#include "runtime/cli/commands/cluster/cluster_plan.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/labels.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array what_if_flags{
+    flag_spec{.name = "--fail",
+              .value = "NODE",
+              .help = "this node fails; several fail at once, after drains",
+              .kind = completes::node,
+              .repeated = true},
+    flag_spec{.name = "--drain",
+              .value = "NODE",
+              .help = "this node is drained, then switched off",
+              .kind = completes::node,
+              .repeated = true},
+    flag_spec{.name = "--add",
+              .value = "SIZES",
+              .help = "a node joins first: vcpus=N,memory=SIZE; also disk=SIZE, zone=Z, label=K=V",
+              .repeated = true},
+    flag_spec{.name = "--back",
+              .value = "NODE",
+              .help = "instead: this node gets back its VMs, as by `node undrain NODE --back`",
+              .kind = completes::node},
+    stale};
+
+// ---------------------------------------------------------------- the question
+
+constexpr std::string_view add_example = "such as --add vcpus=16,memory=64G";
+
+checked put_part(std::string_view key, std::string_view value, pb::WhatIf::NewNode& node) {
+  const auto label = [&](std::string_view k, std::string_view v) -> checked {
+    auto& added = *node.add_labels();
+    added.set_key(std::string{k});
+    added.set_value(std::string{v});
+    return {};
+  };
+  if (key == zone_label) return label(key, value);
+  if (key == "label") {
+    const auto equals = value.find('=');
+    if (equals == 0 || equals == std::string_view::npos)
+      return refuse("--add: the label " + build::quoted(value) + " is not KEY=VALUE",
+                    "such as label=gpu=yes");
+    return label(value.substr(0, equals), value.substr(equals + 1));
+  }
+  if (key != "vcpus" && key != "memory" && key != "disk")
+    return refuse("--add: " + build::quoted(key) + " is not vcpus, memory, disk, zone or label",
+                  add_example);
+  const auto amount = key == "vcpus" ? parse_unsigned(value) : parse_size(value);
+  if (!amount) return at_flag("--add " + std::string{key}, amount.error());
+  if (*amount == 0) return refuse("--add: " + std::string{key} + " is 0", add_example);
+  if (key == "vcpus") node.set_vcpus(*amount);
+  if (key == "memory") node.set_memory_bytes(*amount);
+  if (key == "disk") node.set_disk_bytes(*amount);
+  return {};
+}
+
+checked fill_new_node(std::string_view text, pb::WhatIf::NewNode& node) {
+  std::set<std::string_view> given;
+  while (!text.empty()) {
+    const auto part = text.substr(0, text.find(','));
+    text.remove_prefix(std::min(text.size(), part.size() + 1));
+    const auto equals = part.find('=');
+    if (equals == std::string_view::npos)
+      return refuse("--add: " + build::quoted(part) + " is not KEY=VALUE", add_example);
+    const auto key = part.substr(0, equals);
+    if (key != "label" && !given.insert(key).second)
+      return refuse("--add: " + shown(key) + " is given twice", "give --add once for each node");
+    if (auto ok = put_part(key, part.substr(equals + 1), node); !ok) return ok;
+  }
+  if (node.vcpus() == 0 || node.memory_bytes() == 0)
+    return refuse("--add needs vcpus and memory", add_example);
+  return {};
+}
+
+checked fill_nodes(const invocation& i, std::string_view flag,
+                   google::protobuf::RepeatedField<std::uint64_t>& to) {
+  for (const auto& text : i.values(flag)) {
+    const auto node = node_number(text);
+    if (!node) return at_flag(flag, node.error());
+    to.Add(*node);
+  }
+  return {};
+}
+
+result cluster_plan(const invocation& i, const request_context& c) {
+  pb::Query query;
+  auto& what = *query.mutable_cluster_plan();
+  for (const auto& text : i.values("--add"))
+    if (auto ok = fill_new_node(text, *what.add_add()); !ok) return tl::unexpected(ok.error());
+  const auto ok = fill_nodes(i, "--drain", *what.mutable_drain()).and_then([&] {
+    return fill_nodes(i, "--fail", *what.mutable_fail());
+  });
+  if (!ok) return tl::unexpected(ok.error());
+  if (const auto text = i.value("--back")) {
+    const auto node = node_number(*text);
+    if (!node) return at_flag("--back", node.error());
+    what.set_back(*node);
+  }
+  if (what.ByteSizeLong() == 0)
+    return refuse(
+        "cluster plan needs --fail, --drain, --add or --back",
+        "such as `cluster plan --fail 2`; `cluster status` says whether one host may fail");
+  return ask(query, i, c);
+}
+
+/// Members of earlier releases do not know the question.
+std::unique_ptr<procedure> make_cluster_plan(const procedure_plan& plan) {
+  constexpr std::uint32_t plan_level = 2;
+  return make_from_level(plan, plan_level);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// By pb::Fate::What.
+struct fate_words {
+  const char* key;  // for programs
+  const char* of_one;
+  const char* of_many;
+};
+constexpr std::array<fate_words, pb::Fate::What_ARRAYSIZE> fates{
+    {{"starts", "starts on another node", "start on other nodes"},
+     {"moves", "moves", "move"},
+     {"no_room", "finds no room", "find no room"},
+     {"waits_for_disk", "waits for its disk", "wait for their disks"},
+     {"pinned", "is pinned", "are pinned"},
+     {"stays", "cannot leave", "cannot leave"},
+     {"copy_stays", "leaves a copy of its disk behind", "leave copies of their disks behind"}}};
+constexpr int first_without_node = pb::Fate::NO_ROOM;
+
+/// Of a newer program: one of those that get no node.
+const fate_words& outcome_labels(int what) {
+  static constexpr fate_words unknown{"unknown", "gets no node", "get no node"};
+  return pb::Fate::What_IsValid(what) ? fates[static_cast<std::size_t>(what)] : unknown;
+}
+
+std::uint64_t without_node(const pb::Forecast& f) {
+  std::uint64_t out = 0;
+  for (int what = first_without_node; what < f.counts_size(); ++what) out += f.counts(what);
+  return out;
+}
+
+bool has_majority(const pb::Forecast& f) {
+  return f.voters() == 0 || f.voters_left() > f.voters() / 2;
+}
+
+bool is_all_right(const pb::Forecast& f) { return has_majority(f) && without_node(f) == 0; }
+
+/// "3 VMs find no room and 1 waits for its disk", of the fates from `first` on.
+std::string forecast_counts_text(const pb::Forecast& f, int first) {
+  std::vector<std::string> parts;
+  for (int what = first; what < f.counts_size(); ++what) {
+    const auto n = f.counts(what);
+    if (n == 0) continue;
+    const auto* vms = !parts.empty() ? " " : n == 1 ? " VM " : " VMs ";
+    parts.push_back(std::to_string(n) + vms +
+                    (n == 1 ? outcome_labels(what).of_one : outcome_labels(what).of_many));
+  }
+  std::string out;
+  for (std::size_t n = 0; n < parts.size(); ++n)
+    out += (n == 0 ? "" : n + 1 == parts.size() ? " and " : ", ") + parts[n];
+  return out;
+}
+
+/// "(web, db, ...)": some of those that would wait, as far as who asks may see them.
+std::string some_named(const pb::Forecast& f) {
+  constexpr int most = 3;
+  std::string out;
+  const int named = std::min(most, f.vms_size());
+  for (int n = 0; n < named; ++n)
+    out += (n == 0 ? " (" : ", ") + printable(shown_name(f.vms(n).tenant(), f.vms(n).name()));
+  if (out.empty()) return out;
+  return out + (std::cmp_less(named, without_node(f)) ? ", ...)" : ")");
+}
+
+std::string fate_text(const pb::Fate& fate, const pb::Forecast& f, const node_names& names) {
+  const bool is_new = std::ranges::find(f.added(), fate.to()) != f.added().end();
+  const auto to = (is_new ? "new node " : "node ") + names.of(fate.to());
+  if (fate.what() == pb::Fate::STARTS) return "starts on " + to;
+  if (fate.what() == pb::Fate::MOVES && fate.live()) return "moves live to " + to;
+  if (fate.what() == pb::Fate::MOVES)
+    return "moves to " + to + (fate.note().empty() ? "" : ", cold: " + printable(fate.note()));
+  if (fate.note().empty()) return outcome_labels(fate.what()).of_one;
+  const std::string before_note = fate.fixes().empty() ? ": " : "; fix: ";
+  return outcome_labels(fate.what()).of_one + before_note + printable(fate.note());
+}
+
+std::string majority_text(const pb::Forecast& f) {
+  if (f.voters() == 0 || f.off().empty()) return {};
+  const auto left = std::to_string(f.voters_left()) + " of " + std::to_string(f.voters()) +
+                    (f.voters_left() == 1 ? " voters is left" : " voters are left");
+  if (has_majority(f)) return "yes: " + left;
+  return "no: " + left + "; all VMs freeze, and none is placed until a majority is back";
+}
+
+/// "2 of no VM would be out of reach: data on node 2, shop/old on node 2"
+std::string lost_disks_text(const pb::Forecast& f, const node_names& names) {
+  if (f.disk_count() == 0) return {};
+  some_names some;
+  for (const auto& disk : f.disks())
+    some.add(printable(shown_name(disk.tenant(), disk.name())) + " on node " +
+             names.of(disk.from()));
+  return std::to_string(f.disk_count()) + " of no VM would be out of reach" +
+         (some.empty() ? "" : ": " + some.text());
+}
+
+std::string forecast_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+  const auto& f = r.answer->forecast();
+  const auto counts = forecast_counts_text(f, 0);
+  text_fields head;
+  head.add("majority", majority_text(f));
+  head.add("vms", counts.empty() ? "no VM is affected" : counts);
+  head.add("disks", lost_disks_text(f, inv.names()));
+  if (f.vms().empty()) return head.str();
+  text_table table({"VM", ">PRIORITY", ">NODE", "WHAT WOULD HAPPEN"});
+  for (const auto& fate : f.vms())
+    table.add({printable(shown_name(fate.tenant(), fate.name())), std::to_string(fate.priority()),
+               dash_if(fate.from() == 0, inv.names().of(fate.from())),
+               fate_text(fate, f, inv.names())});
+  return head.str() + "\n" + table.str() +
+         (f.truncated() ? "... and more: those that get no node come first\n" : "");
+}
+
+json forecast_json(const pb::Forecast& f) {
+  json counts = json::object();
+  for (int what = 0; what < pb::Fate::What_ARRAYSIZE; ++what)
+    counts[outcome_labels(what).key] = what < f.counts_size() ? f.counts(what) : 0;
+  json out{{"ok", is_all_right(f)},
+           {"majority", has_majority(f)},
+           {"voters", f.voters()},
+           {"voters_left", f.voters_left()},
+           {"counts", std::move(counts)}};
+  out.update(list_json("vms", f.vms(), [](const pb::Fate& fate) {
+    return json{{"name", fate.name()},         {"tenant", fate.tenant()},
+                {"priority", fate.priority()}, {"fate", outcome_labels(fate.what()).key},
+                {"from", fate.from()},         {"to", fate.to()},
+                {"live", fate.live()},         {"note", fate.note()}};
+  }));
+  out["truncated"] = f.truncated();
+  return out;
+}
+
+}  // namespace
+
+command_spec cluster_plan_command() {
+  return {"cluster",
+          "plan",
+          no_args,
+          what_if_flags,
+          "show what would become of VMs if nodes failed, were drained or were added",
+          "cluster plan --fail 2",
+          action::request,
+          cluster_plan,
+          make_cluster_plan};
+}
+
+view forecast_view() {
+  return {pb::Answer::kForecastFieldNumber, forecast_text,
+          [](const command_result& r, const invocation*) {
+            const auto& f = r.answer->forecast();
+            auto out = forecast_json(f);
+            out["added"] = std::vector(f.added().begin(), f.added().end());
+            out["disk_count"] = f.disk_count();
+            out.update(list_json("disks", f.disks(), [](const pb::Fate& disk) {
+              return json{{"name", disk.name()},
+                          {"tenant", disk.tenant()},
+                          {"from", disk.from()},
+                          {"note", disk.note()}};
+            }));
+            return out;
+          }};
+}
+
+std::string reserve_text(const pb::ClusterStatus& status, const node_names& names) {
+  const auto& reserve = status.reserve();
+  const auto& nodes = reserve.nodes();
+  if (nodes.empty() || status.members_size() < 2) return {};
+  const auto age =
+      reserve.current() ? "" : " (as of index " + std::to_string(reserve.index()) + ")";
+  const auto troubled = nodes.size() - std::count_if(nodes.begin(), nodes.end(), is_all_right);
+  if (troubled == 0) return "may fail" + age;
+  const auto& worst = *std::ranges::max_element(nodes, {}, [](const pb::Forecast& f) {
+    return std::pair{!has_majority(f), without_node(f)};
+  });
+  auto out =
+      "may not fail: without node " + names.of(worst.node()) + ", " +
+      (has_majority(worst) ? forecast_counts_text(worst, first_without_node) + some_named(worst)
+                           : "no majority is left");
+  if (troubled > 1)
+    out += "; nor may " + std::to_string(troubled - 1) + (troubled == 2 ? " other" : " others");
+  return out + age;
+}
+
+json reserve_json(const pb::ClusterStatus& status) {
+  if (!status.has_reserve()) return nullptr;
+  const auto& reserve = status.reserve();
+  json out{{"ok", std::ranges::all_of(reserve.nodes(), is_all_right)},
+           {"index", reserve.index()},
+           {"current", reserve.current()},
+           {"vms_without_reserve", reserve.vms_without_reserve()}};
+  out.update(list_json("nodes", reserve.nodes(), [](const pb::Forecast& f) {
+    json one{{"node", f.node()}};
+    one.update(forecast_json(f));
+    return one;
+  }));
+  return out;
+}
+
+}  // namespace blixard::repl

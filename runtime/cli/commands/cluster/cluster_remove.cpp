@@ -1,0 +1,240 @@
+// `cluster remove`: says who runs on the node, or has a disk there, and drains it before it goes.
+//
+//   look ─► [ask] ─► drain ─► look again ─► [ask about what is left] ─► remove
+//
+// A node is drained only where it is up, and another one could take something. Nor is it in a
+// cluster with members of the first releases. A program is not asked.
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+/// What is on a node.
+struct node_contents {
+  pages vms{std::vector<std::string>{"vm", "list"}};
+  loose_disks loose;
+  some_names running;
+  some_names suspended;
+  some_names disks;
+  some_names deleted;  // in the trash, with their only good copy there
+
+  [[nodiscard]] bool has_none_to_move() const { return running.empty() && disks.empty(); }
+  /// To follow "node 2".
+  [[nodiscard]] std::string text() const {
+    std::string out;
+    const auto add = [&out](const std::string& what, const some_names& names, const char* end) {
+      if (!names.empty()) out += (out.empty() ? " " : ", and ") + what + names.text() + end;
+    };
+    add("still runs ", running, "");
+    add("has the saved memory of ", suspended, ", which is lost with it");
+    add("has disks of ", disks, "");
+    add("has the only copy of the deleted ", deleted,
+        ", which `vm undelete NAME` then cannot bring back");
+    return out;
+  }
+};
+
+class removal final : public procedure {
+ public:
+  explicit removal(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who) {}
+
+  task::step start(task_clock now) override {
+    const auto checked = inv_.spec->build(inv_, {});
+    if (!checked) return finish_with(checked.error());
+    node_ = parse_unsigned(inv_.args[0]).value_or(0);
+    return look(now);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    switch (at_) {
+      case stage::vms:
+        return on_vms(r, now);
+      case stage::disks:
+        return on_disks(r, now);
+      case stage::members:
+        return on_members(result_of(r), now);
+      case stage::trash:
+        return on_trash(result_of(r), now);
+      case stage::drain:
+        return after_drain(drain_->on_reply(r, now, which), now);
+      case stage::removal:
+        break;
+    }
+    return finish_with(result_of(r));
+  }
+
+  task::step on_timer(task_clock now) override { return after_drain(drain_->on_timer(now), now); }
+
+  task::step on_choice(bool yes, task_clock now) override {
+    if (!yes)
+      return finish_with(
+          drain_ ? make_error(errc::cancelled, "the node was drained, and not removed",
+                              "`node undrain " + inv_.args[0] + " --back` brings its VMs back")
+                 : make_error(errc::cancelled, "nothing was done"));
+    until_ = deadline(now, timeout_ms_);  // however long the answer took
+    return go_on(now);
+  }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    const auto goes_on = at_ == stage::drain ? drain_->what_goes_on() : std::string{};
+    return goes_on.empty() ? goes_on : "the node is not removed; " + goes_on;
+  }
+
+ private:
+  enum class stage : std::uint8_t { vms, disks, members, trash, drain, removal };
+
+  task::step look(task_clock now) {
+    until_ = deadline(now, timeout_ms_);
+    looks_until_ = deadline(now, timeout_ms_ / 2);  // the removal wants some time, too
+    at_ = stage::vms;
+    return there_.emplace().vms.ask(now, looks_until_.left_ms(now));
+  }
+
+  task::step on_vms(const reply& r, task_clock now) {
+    const bool done = there_->vms.take(r);
+    if (there_->vms.page().ok())
+      for (const auto& vm : there_->vms.page().answer->vms().vms()) look_at(vm);
+    if (!done) return there_->vms.ask(now, looks_until_.left_ms(now));
+    at_ = stage::disks;
+    return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+  }
+
+  task::step on_disks(const reply& r, task_clock now) {
+    const bool done = there_->loose.take(r);
+    there_->loose.add_bound(node_, there_->disks, there_->disks);
+    if (!done) return there_->loose.ask(inv_, now, looks_until_.left_ms(now));
+    if (drain_) return decide(now);
+    at_ = stage::members;
+    pb::Query q;
+    q.mutable_cluster_status();
+    return send(q, now);
+  }
+
+  task::step on_members(const command_result& r, task_clock now) {
+    if (!r.ok() || r.answer->status().level() < drains_level) return decide(now);
+    bool is_up = false;
+    bool has_others = false;
+    for (const auto& m : r.answer->status().members()) {
+      if (m.role() == "witness") continue;
+      if (m.id() == node_) is_up = is_healthy_state(m.state()) || m.state() == "disk_full";
+      if (m.id() != node_ && m.state() == "ready") has_others = true;
+    }
+    can_drain_ = is_up && has_others && !inv_.has("--no-drain");
+    at_ = stage::trash;
+    pb::Query q;
+    q.mutable_trash_list();
+    return send(q, now);
+  }
+
+  task::step on_trash(const command_result& r, task_clock now) {
+    if (!r.ok()) return decide(now);
+    const auto& trash = r.answer->trash();
+    for (const auto& deleted : trash.items())
+      if (is_only_there(deleted.vm())) there_->deleted.add(shown_name(deleted.vm().spec()));
+    if (!trash.truncated()) return decide(now);
+    pb::Query q;
+    q.mutable_trash_list()->set_after(trash.next());
+    return send(q, now);
+  }
+
+  [[nodiscard]] bool drains_first() const {
+    return can_drain_ && !drain_ && !there_->has_none_to_move();
+  }
+
+  task::step decide(task_clock now) {
+    const auto contents = there_->text();
+    if (contents.empty()) return remove(now);  // also where nobody could tell
+    const auto node = "node " + inv_.args[0];
+    task::step out{.what = kind::ask};
+    out.question = drains_first() ? "Drain " + node + ", then remove it for good?"
+                                  : "Remove " + node + " for good?";
+    if (inv_.has("--yes") || who_ == asker::program) out = go_on(now);
+    out.note = node + contents;
+    return out;
+  }
+
+  task::step go_on(task_clock now) {
+    if (!drains_first()) return remove(now);
+    const auto words = parse_command(
+        std::vector<std::string>{"node", "drain", inv_.args[0], "--leave", "--force"});
+    if (!words) return finish_with(words.error());
+    // Without a time of its own a program waits as long as a person does.
+    const auto who = inv_.has("--timeout") ? who_ : asker::person;
+    drain_ = make_drain_before_removal({.inv = *words, .timeout_ms = timeout_ms_, .who = who});
+    at_ = stage::drain;
+    return drain_->start(now);
+  }
+
+  task::step after_drain(task::step step, task_clock now) {
+    if (step.what != kind::finish) return step;
+    if (!step.result->ok()) {
+      const auto& why = step.result->failure;
+      return finish_with(
+          make_error(why.code, "the node is not removed: " + why.message,
+                     why.hint + (why.hint.empty() ? "" : "; ") + "--no-drain removes it as it is"));
+    }
+    auto out = look(now);
+    out.note = std::move(step.note);
+    return out;
+  }
+
+  void look_at(const pb::Vm& vm) {
+    if (vm.node() == node_ && is_suspended(vm)) there_->suspended.add(shown_name(vm.spec()));
+    if (vm.node() == node_ && vm.phase() != pb::PHASE_STOPPED)
+      there_->running.add(shown_name(vm.spec()));
+    if (copy_on(vm, node_id{node_}) != nullptr) there_->disks.add(shown_name(vm.spec()));
+  }
+
+  [[nodiscard]] bool is_only_there(const pb::Vm& vm) const {
+    return is_good_on(vm, node_id{node_}) &&
+           std::ranges::count_if(vm.disks(0).copies(), is_good) == 1;
+  }
+
+  [[nodiscard]] task::step send(const pb::Query& q, task_clock now) const {
+    request_context c;
+    c.timeout_ms = looks_until_.left_ms(now);
+    return send_one(build::make_request(frame_kind::query, q, c));
+  }
+
+  task::step remove(task_clock now) {
+    at_ = stage::removal;
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.timeout_ms = until_.left_ms(now);
+    return send_one(inv_.spec->build(inv_, c));
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const asker who_;
+  std::uint64_t node_ = 0;
+  stage at_ = stage::vms;
+  deadline until_;
+  deadline looks_until_;
+  std::optional<node_contents> there_;
+  bool can_drain_ = false;
+  std::unique_ptr<procedure> drain_;  // once it has begun
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> make_removal(const procedure_plan& plan) {
+  if (plan.who == asker::program && plan.inv.has("--no-drain")) return nullptr;
+  return std::make_unique<removal>(plan);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,540 @@
+// `node drain`: says what cannot leave the node, then tells the cluster, then waits until nothing
+// is there any more and what has left runs elsewhere. Who drains the next node then takes no second
+// VM of a service down. A VM that boots its own system is `running` before its guest is up, so
+// after a cold move it has to run for a while (--settle). One that ran here and fails there ends
+// the wait with an error.
+//
+//   cluster status ─► vm list ─► room elsewhere? ─► [refuse] ─► drain it ─► vm list, ... ─► done
+//                                      ▲                                      │
+//                                      └──────── nothing has moved for a while ┘
+//
+// Disks that no VM has leave, too: a node that has the only good copy is not empty before another
+// one has it. The cluster does the work: whoever stops waiting stops nothing (`node undrain` does).
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/drain_check.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
+#include "runtime/cli/commands/cluster/tasks.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+constexpr std::uint32_t patience_ms = 3'600'000;  // VMs have their time to shut down
+constexpr std::uint32_t drain_poll_ms = 1'000;
+constexpr int looks_in_vain = 10;  // before it is asked why nothing leaves
+constexpr std::uint64_t usual_settle_ms = 10'000;
+constexpr std::uint64_t failing_ms = 30'000;  // in which a restart may help
+
+bool boots_its_own_system(const pb::VmSpec& spec) {
+  return !spec.image().empty() || !spec.qemu().kernel().empty() ||
+         !spec.qemu().disk_image().empty();
+}
+
+bool is_starting(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_PENDING || vm.phase() == pb::PHASE_SCHEDULED ||
+         vm.phase() == pb::PHASE_STARTING || vm.health() == pb::HEALTH_STARTING;
+}
+
+bool is_failing(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
+}
+
+/// A stopped VM has room only where its disk is not, and nothing else is on its way.
+bool is_stuck_by_copies(const pb::Task& task) {
+  const auto has_no_room = [](const pb::Why& w) {
+    return w.because().code() == pb::Why::NO_ROOM_BY_COPY;
+  };
+  const auto stays = [&](const pb::Why& w) {
+    const auto& why = w.because();
+    return has_no_room(w) || why.code() == pb::Why::IS_BOUND ||
+           why.code() == pb::Why::FITS_NOWHERE ||
+           (why.code() == pb::Why::COPY_IS_HERE && why.n_size() != 0 && why.n(0) == 1);
+  };
+  return task.more_waits() == 0 && std::ranges::any_of(task.waits(), has_no_room) &&
+         std::ranges::all_of(task.waits(), stays);
+}
+
+/// What has been seen of a VM that leaves the node. Times are this side's.
+class departure {
+ public:
+  /// `was_well`: it had not failed before the drain.
+  departure(const pb::Vm& vm, bool was_well)
+      : was_well_(was_well), crashes_(vm.crashes()), last_move_(vm.moved().index()) {}
+
+  void still_here(const pb::Vm& vm) {
+    crashes_ = vm.crashes();
+    last_move_ = vm.moved().index();
+  }
+  /// Its guest has not booted there.
+  [[nodiscard]] bool has_moved_live(const pb::Vm& vm) const {
+    return vm.moved().index() != last_move_ && vm.moved().outcome() == pb::Moved::ARRIVED;
+  }
+
+  /// One look at it, elsewhere. True: nobody waits for it any more.
+  bool has_arrived(const pb::Vm& vm, std::uint64_t now_ms, std::uint64_t settle_ms) {
+    if (!was_well_) return !is_starting(vm);
+    if (vm.has_arrival()) return false;  // its memory is on its way
+    const bool runs = runs_well(vm);
+    const bool has_crashed = vm.crashes() > crashes_;  // maybe between two looks
+    crashes_ = vm.crashes();
+    const bool stays_unwell =
+        vm.health() == pb::HEALTH_UNWELL && vm.spec().restart().when() == pb::RESTART_NEVER;
+    if (has_crashed || stays_unwell || vm.phase() == pb::PHASE_FAILED) fails(vm, now_ms);
+    if (!runs || has_crashed) runs_since_ms_.reset();
+    if (!runs) return false;
+    if (!runs_since_ms_) runs_since_ms_ = now_ms;
+    if (now_ms - *runs_since_ms_ < settle_ms) return false;
+    fails_since_ms_.reset();
+    is_lost_ = false;
+    return true;
+  }
+
+  /// It has failed for good, or again and again.
+  [[nodiscard]] bool is_lost() const noexcept { return is_lost_; }
+  /// " on node 2: exited with 1".
+  [[nodiscard]] std::string where_and_why() const {
+    return (node_ == 0 ? "" : " on node " + std::to_string(node_)) + ": " + why_;
+  }
+
+ private:
+  void fails(const pb::Vm& vm, std::uint64_t now_ms) {
+    if (!fails_since_ms_) fails_since_ms_ = now_ms;
+    if (vm.node() != 0) node_ = vm.node();
+    if (!vm.health_reason().empty()) why_ = printable(vm.health_reason());
+    if (!vm.reason().empty()) why_ = printable(vm.reason());
+    is_lost_ =
+        vm.spec().restart().when() == pb::RESTART_NEVER || now_ms - *fails_since_ms_ >= failing_ms;
+  }
+
+  bool was_well_;
+  std::uint32_t crashes_;
+  std::uint64_t last_move_;  // pb::Moved.index, before it left
+  bool is_lost_ = false;
+  std::optional<std::uint64_t> runs_since_ms_;
+  std::optional<std::uint64_t> fails_since_ms_;
+  std::uint64_t node_ = 0;  // where it failed last
+  std::string why_ = "it keeps exiting";
+};
+
+class drain final : public procedure {
+ public:
+  drain(const procedure_plan& plan, bool waits_for_copies)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        is_impatient_(plan.who == asker::program),
+        waits_for_copies_(waits_for_copies) {}
+
+  task::step start(task_clock now) override {
+    const auto checked = inv_.spec->build(inv_, {});
+    if (!checked) return finish_with(checked.error());
+    node_ = parse_unsigned(inv_.args[0]).value_or(0);
+    if (const auto text = inv_.value("--settle")) settle_ms_ = parse_duration_ms(*text).value_or(0);
+    const auto usual_ms =
+        std::min<std::uint64_t>(patience_ms + settle_ms_.value_or(usual_settle_ms), UINT32_MAX);
+    until_ =
+        deadline(now, is_impatient_ ? timeout_ms_
+                                    : std::max(timeout_ms_, static_cast<std::uint32_t>(usual_ms)));
+    return send(parse_command(std::vector<std::string>{"cluster", "status"}), now);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    switch (at_) {
+      case stage::votes:
+        return judge_votes(result_of(r), now);
+      case stage::before:
+      case stage::leaving:
+        return on_list(r, now);
+      case stage::disks:
+      case stage::loose:
+        return on_disks(r, now);
+      case stage::room:
+      case stage::in_vain:
+        return on_room(r, now);
+      case stage::forecast:
+        return tell(cold_moves_in(result_of(r)), now);
+      case stage::why:
+        return on_task(result_of(r));
+      case stage::done:
+        return finish_as(result_of(r));
+      case stage::told:
+        told_ = result_of(r);
+        if (!told_.ok()) return finish_with(told_);
+        at_ = stage::leaving;
+        return look(now);
+    }
+    return finish_with(result_of(r));
+  }
+
+  task::step on_timer(task_clock now) override { return look(now); }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    if (!told_.answer) return {};
+    const auto id = task_id();
+    return id != 0 ? goes_on_as_task("the drain", id)
+                   : "the drain continues: `node undrain " + inv_.args[0] + "` ends it";
+  }
+
+ private:
+  enum class stage : std::uint8_t {
+    votes,
+    before,
+    disks,
+    room,
+    forecast,
+    told,
+    leaving,
+    loose,
+    in_vain,
+    why,
+    done
+  };
+
+  /// 0: the cluster knows no tasks, or was not told yet.
+  [[nodiscard]] std::uint64_t task_id() const {
+    if (!told_.answer || told_.answer->nodes().nodes().empty()) return 0;
+    return told_.answer->nodes().nodes(0).drain().index();
+  }
+
+  task::step send(const tl::expected<invocation, error>& what, task_clock now) const {
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.timeout_ms = std::min(until_.left_ms(now), std::uint32_t{5'000});
+    auto r = what.and_then([&](const invocation& i) { return i.spec->build(i, c); });
+    return send_one(std::move(r));
+  }
+
+  /// A node that is emptied is switched off next, as a rule.
+  task::step judge_votes(const command_result& r, task_clock now) {
+    if (!r.ok()) return finish_with(r);
+    has_forecasts_ = r.answer->status().level() >= drains_level;
+    for (const auto& m : r.answer->status().members()) {
+      if (m.id() != node_ && m.role() != "witness" && m.state() == "ready") others_.insert(m.id());
+      if (m.id() == node_) was_draining_ = m.state() == "draining";
+    }
+    if (inv_.has("--force")) return look(now);
+    std::size_t voters = 0;
+    std::size_t left = 0;
+    for (const auto& m : r.answer->status().members()) {
+      const bool votes = m.role() == "leader" || m.role() == "follower" || m.role() == "witness";
+      if (votes) ++voters;
+      if (votes && is_healthy_state(m.state()) && m.id() != node_) ++left;
+    }
+    if (voters > 1 && left <= voters / 2)
+      return finish_with(make_error(errc::invalid_state,
+                                    "without node " + inv_.args[0] + " only " +
+                                        std::to_string(left) + " of " + std::to_string(voters) +
+                                        " voting members are available, which is not a majority",
+                                    "bring the others back first, or add --force"));
+    return look(now);
+  }
+
+  task::step look(task_clock now) {
+    if (at_ == stage::votes) at_ = stage::before;
+    if (until_.passed(now))
+      return finish_with(result_of(
+          make_error(errc::timeout, "timed out: " + said_,
+                     task_id() != 0 ? what_goes_on()
+                                    : "the drain continues: `node show " + inv_.args[0] + "`")));
+    vms_.emplace(std::vector<std::string>{"vm", "list"});
+    here_ = stay_ = suspended_ = copies_ = stay_copies_ = alone_ = copied_ = starting_ =
+        some_names{};
+    room_ = elsewhere{};
+    lost_.reset();
+    return vms_->ask(now, until_.left_ms(now));
+  }
+
+  task::step on_list(const reply& r, task_clock now) {
+    const bool done = vms_->take(r);
+    if (!vms_->page().ok()) {
+      if (at_ == stage::before) return finish_with(vms_->page());
+      return {.what = kind::wait, .wait_ms = drain_poll_ms};  // a leader may be on its way
+    }
+    for (const auto& vm : vms_->page().answer->vms().vms()) take(vm, now);
+    if (!done) return vms_->ask(now, until_.left_ms(now));
+    at_ = at_ == stage::before ? stage::disks : stage::loose;
+    return loose_.ask(inv_, now, until_.left_ms(now));
+  }
+
+  task::step on_disks(const reply& r, task_clock now) {
+    const bool done = loose_.take(r);
+    const bool leaves = at_ == stage::loose;
+    if (!loose_.page().ok()) {
+      if (!leaves) return finish_with(loose_.page());
+      loose_ = loose_disks{};
+      at_ = stage::leaving;
+      return {.what = kind::wait, .wait_ms = drain_poll_ms};
+    }
+    if (others_.empty())
+      loose_.add_bound(node_, stay_, stay_);
+    else
+      loose_.add_bound(node_, alone_, copied_);
+    if (!done) return loose_.ask(inv_, now, until_.left_ms(now));
+    if (leaves) {
+      at_ = stage::leaving;
+      return go_on(now);
+    }
+    if (room_.empty()) return begin(now);
+    at_ = stage::room;
+    return room_.ask(until_.left_ms(now));
+  }
+
+  task::step on_room(const reply& r, task_clock now) {
+    if (!room_.take(r)) return room_.ask(until_.left_ms(now));
+    if (at_ == stage::room) return begin(now);
+    at_ = stage::leaving;
+    return !room_.is_stuck() || !copied_.empty() ? ask_why() : give_up(room_.text());
+  }
+
+  /// Nothing has changed for a while.
+  task::step ask_why() {
+    in_vain_ = 0;
+    if (task_id() == 0) return {.what = kind::wait, .wait_ms = drain_poll_ms};
+    at_ = stage::why;
+    return ask_for_task(task_id());
+  }
+
+  task::step on_task(const command_result& r) {
+    at_ = stage::leaving;
+    task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
+    task_has_ended_ = r.failure.code == errc::not_found;
+    if (!r.ok() || r.answer->tasks().items().empty()) return out;
+    const auto& seen = r.answer->tasks().items(0);
+    auto why = waits_text(seen);
+    if (is_stuck_by_copies(seen)) return give_up(why);
+    if (why != why_said_) out.note = why_said_ = std::move(why);
+    return out;
+  }
+
+  /// What is left there has no room elsewhere.
+  [[nodiscard]] task::step give_up(const std::string& why) {
+    if (!inv_.has("--leave"))
+      return finish_with(
+          result_of(make_error(errc::unplaceable, why,
+                               "the drain continues: make room, or `node undrain " + inv_.args[0] +
+                                   "`; --leave skips what fits nowhere else")));
+    return end_well(why);
+  }
+
+  /// The answer to the command shows the node with all that it had.
+  [[nodiscard]] task::step end_well(std::string note = {}) {
+    at_ = stage::done;
+    last_note_ = std::move(note);
+    pb::Query q;
+    q.mutable_node_show()->set_id(node_);
+    return ask_briefly(q);
+  }
+
+  [[nodiscard]] task::step finish_as(const command_result& node) {
+    if (node.ok() && node.answer->has_nodes()) told_.answer = node.answer;
+    auto out = finish_with(told_);
+    out.note = last_note_;
+    return out;
+  }
+
+  void take(const pb::Vm& vm, task_clock now) {
+    const auto name = shown_name(vm.spec());
+    if (vm.node() != node_) {
+      if (at_ == stage::leaving && has_to_start(vm, name, now)) {
+        starting_.add(name);
+        if (vm.node() == 0) room_.add_vm(vm.spec());
+      }
+      if (copy_on(vm, node_id{node_}) == nullptr) return;
+      const bool can_go = copy_can_go(vm);
+      (can_go ? copies_ : stay_copies_).add(name);
+      if (can_go && !has_copies_to_spare(vm)) room_.add_copy(vm.spec());
+      return;
+    }
+    const bool ends_here = vm.desired() == pb::DESIRED_DELETED || vm.has_test();
+    const bool leaves = ends_here || (!others_.empty() && what_binds(vm).empty());
+    (leaves ? here_ : vm.has_suspension() ? suspended_ : stay_).add(name);
+    if (leaves && left_.size() < items_max)
+      left_.try_emplace(name, vm, !is_failing(vm)).first->second.still_here(vm);
+    if (leaves && !ends_here) room_.add_vm(vm.spec());
+  }
+
+  /// It was on the node, and is on its way up elsewhere.
+  bool has_to_start(const pb::Vm& vm, const std::string& name, task_clock now) {
+    if (vm.desired() != pb::DESIRED_RUNNING) return false;
+    auto known = left_.find(name);
+    if (known == left_.end()) {
+      // It left before this command began: with an earlier one, where the node was draining.
+      if (vm.traces().empty() || *vm.traces().rbegin() != node_) return false;
+      if (!was_draining_ || left_.size() >= items_max) return is_starting(vm);
+      known = left_.try_emplace(name, vm, true).first;
+    }
+    auto& seen = known->second;
+    const bool has_booted = !seen.has_moved_live(vm);
+    const bool may_fail_soon =
+        has_booted && boots_its_own_system(vm.spec()) && vm.health() != pb::HEALTH_WELL;
+    const auto usual_ms = may_fail_soon ? usual_settle_ms : 0;
+    if (seen.has_arrived(vm, now.mono_ms, settle_ms_.value_or(usual_ms))) return false;
+    if (seen.is_lost() && !lost_)
+      lost_ = make_error(errc::invalid_state, name + " does not run" + seen.where_and_why(),
+                         "the drain continues; `" +
+                             command_about("vm show", vm.spec().tenant(), vm.spec().name()) +
+                             "` says more");
+    return true;
+  }
+
+  static bool has_copies_to_spare(const pb::Vm& vm) {
+    return static_cast<std::uint32_t>(vm.disks(0).copies_size()) > vm.spec().copies();
+  }
+
+  /// Copies are made and dropped while their VM runs or is paused. Without another node that could
+  /// have one the others have to be enough.
+  [[nodiscard]] bool copy_can_go(const pb::Vm& vm) const {
+    const bool stays_down =
+        vm.phase() == pb::PHASE_FAILED && vm.spec().restart().when() == pb::RESTART_NEVER;
+    if (vm.desired() == pb::DESIRED_STOPPED || vm.has_suspension() || stays_down) return false;
+    const auto has_none = [&](std::uint64_t n) { return copy_on(vm, node_id{n}) == nullptr; };
+    return has_copies_to_spare(vm) || std::ranges::any_of(others_, has_none);
+  }
+
+  /// What is there for good, and why; empty: all of it can leave.
+  [[nodiscard]] std::string what_stays() const {
+    const std::string from = " cannot leave node " + inv_.args[0];
+    std::string out;
+    if (!stay_.empty())
+      out = stay_.text() + from +
+            (others_.empty()
+                 ? ": no other node is available"
+                 : ": pinned to it, or a disk has its only copy there and cannot be copied now");
+    if (!suspended_.empty())
+      out += (out.empty() ? "" : "; ") + suspended_.text() + from +
+             " while suspended: `vm resume NAME` first";
+    if (!stay_copies_.empty())
+      out += (out.empty() ? "copies of disks of " : "; copies of disks of ") + stay_copies_.text() +
+             from + ": the VM is stopped, or no other node can have one";
+    if (const auto full = room_.text(); !full.empty()) out += (out.empty() ? "" : "; ") + full;
+    return out;
+  }
+
+  task::step begin(task_clock now) {
+    const auto stays = what_stays();
+    if (!stays.empty() && !inv_.has("--leave"))
+      return finish_with(make_error(errc::invalid_state, stays,
+                                    "`vm explain NAME` says more; --leave drains the rest"));
+    if (!has_forecasts_ || here_.empty()) return tell({}, now);
+    at_ = stage::forecast;
+    pb::Query q;
+    q.mutable_cluster_plan()->add_drain(node_);
+    return ask_briefly(q);
+  }
+
+  task::step tell(const std::string& cold, task_clock now) {
+    at_ = stage::told;
+    auto out = send(inv_, now);
+    out.note = what_stays();
+    out.note += (out.note.empty() || cold.empty() ? "" : "; ") + cold;
+    return out;
+  }
+
+  [[nodiscard]] std::string what_is_left() const {
+    std::string out;
+    const auto add = [&out](const char* what, const some_names& names) {
+      if (!names.empty()) out += (out.empty() ? "" : ", and ") + std::string{what} + names.text();
+    };
+    add("", here_);
+    add("", alone_);
+    add("", copied_);
+    add("copies of disks of ", copies_);
+    if (!out.empty()) out = "still on node " + inv_.args[0] + ": " + out;
+    if (starting_.empty()) return out;
+    return out + (out.empty() ? "" : "; ") + "starting elsewhere: " + starting_.text();
+  }
+
+  task::step go_on(task_clock now) {
+    if (lost_) return finish_with(*lost_);
+    const bool has_all_of_some = !here_.empty() || !alone_.empty() || !copied_.empty();
+    if (!has_all_of_some && starting_.empty() && (copies_.empty() || !waits_for_copies_))
+      return end_well();
+    task::step out{.what = kind::wait, .wait_ms = drain_poll_ms};
+    const auto text = what_is_left();
+    if (task_has_ended_ && (has_all_of_some || !copies_.empty()))
+      return finish_with(
+          make_error(errc::cancelled, "the drain was ended; " + text,
+                     "`event list --from " + std::to_string(task_id()) + "` says by whom"));
+    if (text != said_) {
+      out.note = said_ = text;
+      in_vain_ = 0;
+      return out;
+    }
+    if (++in_vain_ < looks_in_vain) return out;
+    if (!room_.empty()) {
+      in_vain_ = 0;
+      at_ = stage::in_vain;
+      return room_.ask(until_.left_ms(now));
+    }
+    if (!alone_.empty() && here_.empty() && copied_.empty())
+      return give_up("no other node can have a copy of " + alone_.text());
+    return ask_why();
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const bool is_impatient_;  // it waits for `timeout_ms_` only
+  const bool waits_for_copies_;
+  bool has_forecasts_ = false;  // and tasks
+  std::uint64_t node_ = 0;
+  deadline until_;
+  stage at_ = stage::votes;
+  std::optional<pages> vms_;
+  loose_disks loose_;
+  some_names here_;  // those that are to leave
+  some_names stay_;
+  some_names suspended_;  // they stay, too
+  some_names copies_;     // of disks of VMs that run elsewhere
+  some_names stay_copies_;
+  std::optional<std::uint64_t> settle_ms_;  // as it was given
+  bool was_draining_ = false;
+  bool task_has_ended_ = false;            // before the last look
+  std::map<std::string, departure> left_;  // VMs that were there, and could leave
+  std::optional<error> lost_;              // of the first of these that has failed elsewhere
+  some_names starting_;                    // of these, that do not run yet
+  some_names alone_;                       // disks that no VM has, and no other node
+  some_names copied_;                      // of which another one is about to have a copy
+  elsewhere room_;                         // for those that are to leave
+  int in_vain_ = 0;                        // looks at which nobody had left
+  std::set<std::uint64_t> others_;         // that could take something
+  std::string said_;
+  std::string why_said_;  // what the task waits for
+  std::string last_note_;
+  command_result told_;
+};
+
+}  // namespace
+
+std::string cold_moves_in(const command_result& forecast) {
+  if (!forecast.ok()) return {};
+  std::map<std::string, some_names> by_reason;
+  for (const auto& fate : forecast.answer->forecast().vms())
+    if (fate.what() == pb::Fate::MOVES && !fate.live() && !fate.note().empty())
+      by_reason[printable(fate.note())].add(shown_name(fate.tenant(), fate.name()));
+  std::string out;
+  for (const auto& [why, names] : by_reason)
+    out += (out.empty() ? "will be restarted elsewhere: " : "; ") + names.text() + " (" + why + ")";
+  return out;
+}
+
+std::unique_ptr<procedure> make_drain(const procedure_plan& plan) {
+  if (plan.who != asker::person) return nullptr;
+  return std::make_unique<drain>(plan, !plan.inv.has("--leave"));
+}
+
+std::unique_ptr<procedure> make_drain_before_removal(const procedure_plan& plan) {
+  return std::make_unique<drain>(plan, true);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,340 @@
+// Events: grammar, requests, answers.
+//
+// `event follow` and `event list --wait` ask again and again, each time behind the `next` of the
+// answer before. That is an index of the log, so any node can go on where another one has ended.
+#include "runtime/cli/commands/cluster/event.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "messages/domain/vm_job.hpp"
+#include "messages/limits.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::uint32_t usual_listed = 50;
+constexpr std::uint32_t usual_followed = 10;
+constexpr std::uint32_t one_wait_ms = 5000;  // as long as a node lets a question wait
+constexpr std::uint32_t one_answer_ms = 3000;
+constexpr std::uint32_t again_ms = 300;  // after a question that got no answer
+
+constexpr std::array filter_flags{
+    flag_spec{.name = "--vm", .value = "NAME", .help = "only of this VM", .kind = completes::vm},
+    flag_spec{.name = "--name", .value = "NAME", .help = "only of the disk, image, ... so called"},
+    flag_spec{
+        .name = "--tenant", .value = "T", .help = "only of this tenant", .kind = completes::name},
+    flag_spec{.name = "--node",
+              .value = "NODE",
+              .help = "only of this node and of what is on it",
+              .kind = completes::node},
+    flag_spec{.name = "--by",
+              .value = "WHO",
+              .help = "only what this name did, as the WHO column has it"},
+    flag_spec{.name = "--kind",
+              .value = "KIND",
+              .help = "only of this kind, such as vm.delete; vm: all that begin so",
+              .repeated = true},
+    flag_spec{.name = "--failed", .help = "only commands that were refused or failed"},
+    flag_spec{.name = "--since", .value = "TIME", .help = "only of the last 30m, 12h, ..."},
+    flag_spec{.name = "--from", .value = "INDEX", .help = "begin at this index; 0: the oldest"},
+    after};
+
+template <std::size_t N>
+constexpr auto with_filters(const std::array<flag_spec, N>& more) {
+  std::array<flag_spec, filter_flags.size() + N> all{};
+  std::ranges::copy(more, std::ranges::copy(filter_flags, all.begin()).out);
+  return all;
+}
+
+constexpr auto event_list_flags = with_filters(std::array{
+    flag_spec{.name = "-n", .value = "N", .help = "the newest N [50]; with --from: the first N"},
+    flag_spec{.name = "--wait", .value = "TIME", .help = "if there is nothing new, wait so long"},
+    wide, stale});
+constexpr auto follow_flags = with_filters(std::array{
+    flag_spec{.name = "-n", .value = "N", .help = "begin with the newest N [10]"}, wide});
+
+// ---------------------------------------------------------------- requests
+
+tl::expected<std::uint64_t, error> time_flag(const invocation& i, std::string_view flag) {
+  const auto text = i.value(flag);
+  if (!text) return 0;
+  const auto ms = parse_duration_ms(*text);
+  if (!ms) return at_flag(flag, ms.error());
+  return *ms;
+}
+
+checked add_start(const invocation& i, pb::EventList& to) {
+  if (i.has("--from") && i.has("--after")) return refuse("give --from or --after, not both");
+  const auto from = number_flag(i, i.has("--from") ? "--from" : "--after", {}, 0);
+  if (!from) return tl::unexpected(from.error());
+  if (i.has("--after")) to.set_after(*from);
+  if (i.has("--from")) to.set_after(*from - std::min<std::uint64_t>(*from, 1));
+  const bool follows = follows_events(i);
+  const auto usual = to.has_after() || i.has("--since") ? limits::list_max_items
+                     : follows                          ? usual_followed
+                                                        : usual_listed;
+  const auto most = number_flag(i, "-n", {follows ? 0U : 1U, limits::list_max_items}, usual);
+  if (!most) return tl::unexpected(most.error());
+  to.set_limit(static_cast<std::uint32_t>(*most));
+  return {};
+}
+
+tl::expected<pb::EventList, error> event_filter(const invocation& i, std::int64_t now_ms) {
+  pb::EventList out;
+  if (i.has("--vm") && i.has("--name")) return refuse("give --vm or --name, not both");
+  if (i.has("--vm")) out.set_noun("vm");
+  out.set_name(i.value(i.has("--vm") ? "--vm" : "--name").value_or(""));
+  out.set_tenant(i.value("--tenant").value_or(""));
+  out.set_by(i.value("--by").value_or(""));
+  out.set_failed(i.has("--failed"));
+  for (const auto& kind : i.values("--kind")) out.add_kinds(kind);
+  if (const auto node = i.value("--node")) {
+    const auto id = node_number(*node);
+    if (!id) return at_flag("--node", id.error());
+    out.set_node(*id);
+  }
+  const auto since = time_flag(i, "--since");
+  if (!since) return tl::unexpected(since.error());
+  if (i.has("--since")) out.set_since_ms(now_ms - static_cast<std::int64_t>(*since));
+  if (const auto ok = add_start(i, out); !ok) return tl::unexpected(ok.error());
+  const auto wait = time_flag(i, "--wait");
+  if (!wait) return tl::unexpected(wait.error());
+  out.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(*wait, one_wait_ms)));
+  return out;
+}
+
+result list_events(const invocation& i, const request_context& c) {
+  auto wanted = event_filter(i, c.now_ms);
+  if (!wanted) return tl::unexpected(wanted.error());
+  pb::Query query;
+  *query.mutable_event_list() = std::move(*wanted);
+  return ask(query, i, c);
+}
+
+bool may_ask_again(errc code) {
+  return code == errc::no_leader || code == errc::not_leader || code == errc::unavailable ||
+         code == errc::overloaded || code == errc::leadership_lost ||
+         code == errc::connection_lost || code == errc::timeout;
+}
+
+std::string gone_text(std::uint64_t kept_from) {
+  return "events before index " + std::to_string(kept_from) + " are not kept any more";
+}
+
+/// Asks the node that it is connected to, which needs no leader for that. A witness has no events:
+/// then it asks the leader.
+class follower final : public procedure {
+ public:
+  explicit follower(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), is_endless_(follows_events(plan.inv)) {}
+
+  task::step start(task_clock now) override {
+    auto wanted = event_filter(inv_, now.wall_ms);
+    if (!wanted) return finish_with(wanted.error());
+    wanted_ = std::move(*wanted);
+    limit_ = is_endless_ ? 0 : wanted_.limit();
+    begins_now_ = !wanted_.has_after() && (!is_endless_ || wanted_.limit() == 0);
+    // Where it begins is the leader's to say, or something old might be taken for new.
+    asks_leader_ = begins_now_ && !is_endless_ && !inv_.has("--stale");
+    until_ms_ = now.mono_ms + time_flag(inv_, "--wait").value_or(0);
+    return on_timer(now);
+  }
+
+  task::step on_timer(task_clock now) override {
+    const auto left_ms = is_endless_ ? one_wait_ms : until_ms_ - std::min(until_ms_, now.mono_ms);
+    pb::Query query;
+    query.set_stale(!asks_leader_ && !is_at_witness_);
+    auto& asked = *query.mutable_event_list();
+    if (begins_now_)
+      asked.set_limit(1);
+    else
+      asked = wanted_;
+    if (asked.has_after())
+      asked.set_wait_ms(static_cast<std::uint32_t>(std::min<std::uint64_t>(left_ms, one_wait_ms)));
+    request_context c;
+    c.timeout_ms = asked.wait_ms() + std::min(timeout_ms_, one_answer_ms);
+    return send_one(make_request(query.stale() ? frame_kind::local : frame_kind::query, query, c));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    const bool is_over = !is_endless_ && now.mono_ms >= until_ms_;
+    if (!got.ok()) return on_failure(std::move(got), is_over);
+    task::step next{.what = task::step::kind::wait};
+    if (std::exchange(is_lost_, false))
+      next.note = "events go on, through node " + to_string(got.node);
+    was_answered_ = true;
+    asks_leader_ = false;
+    const bool had_place = wanted_.has_after();
+    const auto& events = got.answer->events();
+    wanted_.set_after(events.next());
+    wanted_.set_limit(limit_);
+    if (std::exchange(begins_now_, false)) return next;
+    const bool has_news = !events.items().empty() || (had_place && events.kept_from() != 0);
+    if (!is_endless_) return has_news || is_over ? finish_with(std::move(got)) : next;
+    if (has_news) next.result = std::move(got);
+    return next;
+  }
+
+ private:
+  task::step on_failure(command_result got, bool is_over) {
+    if (got.failure.code == errc::invalid_state && !std::exchange(is_at_witness_, true))
+      return {.what = task::step::kind::wait};
+    if (!may_ask_again(got.failure.code) || !was_answered_ || is_over)
+      return finish_with(std::move(got));
+    task::step next{.what = task::step::kind::wait,
+                    .wait_ms = std::max(again_ms, got.failure.retry_after_ms)};
+    if (!std::exchange(is_lost_, true))
+      next.note = "no answer (" + got.failure.message + "); events go on when a node answers";
+    return next;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const bool is_endless_;
+  pb::EventList wanted_;
+  std::uint32_t limit_ = 0;  // of all questions but the first
+  std::uint64_t until_ms_ = 0;
+  bool begins_now_ = false;  // the first answer only says where that is
+  bool asks_leader_ = false;
+  bool is_at_witness_ = false;
+  bool was_answered_ = false;
+  bool is_lost_ = false;
+};
+
+std::unique_ptr<procedure> make_follower(const procedure_plan& plan) {
+  if (!follows_events(plan.inv) && !plan.inv.has("--wait")) return nullptr;
+  return std::make_unique<follower>(plan);
+}
+
+// ---------------------------------------------------------------- answers
+
+std::string who_text(const pb::Who& who) {
+  return who.node() != 0 ? "node " + std::to_string(who.node()) : who.name();
+}
+
+/// "192.0.2.7:51234, token 7f3a9c"
+std::string from_text(const pb::Who& who) {
+  return who.from() + (who.token().empty() ? "" : ", token " + who.token());
+}
+
+/// The last output of a job; of other events nothing.
+std::vector<std::string> output_in(const pb::Event& e) {
+  if (e.why().code() != pb::Why::JOB_ENDED) return {};
+  return {e.why().names().begin(), e.why().names().end()};
+}
+
+/// Lines that come one by one cannot wait for the widest one.
+std::string line_of(const pb::Event& e, bool is_wide) {
+  const auto padded = [](const std::string& text, std::size_t width) {
+    return text + std::string(width - std::min(width, display_width(text)) + 2, ' ');
+  };
+  auto out = padded(std::to_string(e.index()), 6) + padded(format_utc(e.time_ms()), 20) +
+             padded(printable(who_text(e.who())), 8);
+  if (is_wide) out += padded(printable(from_text(e.who())), 21) + padded(printable(e.kind()), 16);
+  const std::string indent(display_width(out), ' ');
+  out += printable(e.text()) + "\n";
+  for (const auto& line : output_in(e)) out += indent + "| " + printable(line) + "\n";
+  return out;
+}
+
+std::string events_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+  const auto& events = r.answer->events();
+  const bool is_wide = inv.has("--wide");
+  std::string out = events.kept_from() == 0 ? "" : "(" + gone_text(events.kept_from()) + ")\n";
+  if (follows_events(inv)) {
+    for (const auto& e : events.items()) out += line_of(e, is_wide);
+    return out;
+  }
+  if (events.items().empty()) return out + "no events\n";
+  text_table table(is_wide
+                       ? std::vector<std::string>{">INDEX", "TIME", "WHO", "FROM", "KIND", "WHAT"}
+                       : std::vector<std::string>{">INDEX", "TIME", "WHO", "WHAT"});
+  for (const auto& e : events.items()) {
+    std::vector row{std::to_string(e.index()), format_utc(e.time_ms()),
+                    printable(who_text(e.who()))};
+    if (is_wide) row.insert(row.end(), {printable(from_text(e.who())), printable(e.kind())});
+    row.push_back(printable(e.text()));
+    table.add(row);
+    std::ranges::fill(row, std::string{});
+    for (const auto& line : output_in(e)) {
+      row.back() = "| " + printable(line);
+      table.add(row);
+    }
+  }
+  return out + table.str() + more_text(events.truncated(), std::to_string(events.next()));
+}
+
+json event_json(const pb::Event& e) {
+  const bool is_known = e.error() < static_cast<std::uint32_t>(errc_count);
+  const auto code = is_known ? static_cast<errc>(e.error()) : errc::internal;
+  const auto exit_code = job_exit_code(e.why());
+  return {{"index", e.index()},
+          {"time_ms", e.time_ms()},
+          {"who", who_text(e.who())},
+          {"kind", e.kind()},
+          {"tenant", e.tenant()},
+          {"name", e.name()},
+          {"node", e.node()},
+          {"error", code == errc::ok ? json(nullptr) : json(to_string(code))},
+          {"text", e.text()},
+          {"from", e.who().from()},
+          {"token", e.who().token()},
+          {"exit_code", exit_code ? json(*exit_code) : json(nullptr)},
+          {"output", output_in(e)}};
+}
+
+json list_of_events(const command_result& r, const invocation* /*inv*/) {
+  const auto& events = r.answer->events();
+  auto out = page_json("events", events.items(), event_json, events.truncated(), events.next());
+  out["kept_from"] = events.kept_from();
+  return out;
+}
+
+}  // namespace
+
+bool follows_events(const invocation& inv) {
+  return inv.spec->group == "event" && inv.spec->verb == "follow";
+}
+
+std::string event_lines(const command_result& r) {
+  const auto& events = r.answer->events();
+  std::string out;
+  const auto add = [&](const pb::Event& e) {
+    if (!out.empty()) out += '\n';
+    out += event_json(e).dump(-1, ' ', false, json::error_handler_t::replace);
+  };
+  if (events.kept_from() != 0) {
+    pb::Event gap;
+    gap.set_index(events.kept_from() - 1);
+    gap.set_kind("events.gap");
+    gap.set_text(gone_text(events.kept_from()));
+    add(gap);
+  }
+  for (const auto& e : events.items()) add(e);
+  return out;
+}
+
+const noun& event_noun() {
+  static const noun all{
+      .commands = {{"event", "list", no_args, event_list_flags,
+                    "show who did what, and what happened", "event list --vm web -n 20",
+                    action::request, list_events, make_follower},
+                   {"event", "follow", no_args, follow_flags,
+                    "print events as they come, until Ctrl-C", "event follow --kind node",
+                    action::follow, list_events, make_follower}},
+      .views = {{pb::Answer::kEventsFieldNumber, events_text, list_of_events}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,17 @@
+// What others need of the command line's events (INTERNAL to the command line and its shells).
+#pragma once
+
+#include <string>
+
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/format.hpp"
+
+namespace blixard::repl {
+
+/// Whether it is `event follow`, which has no end of its own.
+[[nodiscard]] bool follows_events(const invocation& inv);
+
+/// What it prints with `-o json`: each event on a line of its own, without the last line end.
+[[nodiscard]] std::string event_lines(const command_result& r);
+
+}  // namespace blixard::repl

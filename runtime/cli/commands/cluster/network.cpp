@@ -1,0 +1,221 @@
+// Networks of VMs: grammar, requests, answers.
+#include <algorithm>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array new_network_arg{arg_spec{.name = "NAME", .kind = completes::name}};
+constexpr std::array network_arg{
+    arg_spec{.name = "NAME", .kind = completes::listed, .choices = "network"}};
+constexpr flag_spec subnet{
+    .name = "--subnet", .value = "RANGE", .help = "its addresses, such as 10.88.0.0/24"};
+constexpr flag_spec dns{.name = "--dns",
+                        .value = "ADDRESS",
+                        .help = "DNS server for other names, or none [the host's]",
+                        .repeated = true};
+constexpr flag_spec nat{.name = "--nat",
+                        .value = "on|off",
+                        .help = "let its VMs reach the outside [on]",
+                        .kind = completes::choice,
+                        .choices = "on|off"};
+constexpr flag_spec reserved{.name = "--reserve",
+                             .value = "RANGE",
+                             .help = "addresses to give out only with --ip, as A or A-B; or none",
+                             .repeated = true};
+constexpr flag_spec open_to{.name = "--tenant",
+                            .value = "T",
+                            .help = "all the tenants whose operators may use it; '*', or none",
+                            .kind = completes::name,
+                            .repeated = true};
+constexpr std::array new_network_flags{
+    subnet,
+    dns,
+    nat,
+    reserved,
+    open_to,
+    flag_spec{.name = "--bridge",
+              .value = "LINK",
+              .help = "put its VMs on this bridge of every host, which is your own LAN"},
+    flag_spec{.name = "--vlan",
+              .value = "N",
+              .help = "put its VMs on this VLAN of the bridge, 1 to 4094"}};
+constexpr std::array network_set_flags{subnet, dns, nat, reserved, open_to};
+constexpr std::array network_list_flags{limit, after, stale};
+
+checked check_network_name(const invocation& i) {
+  for (const auto& one : i.values("--tenant"))
+    if (auto ok = check_name_or_star("--tenant: ", one); !ok) return ok;
+  if (is_dns_label(i.arg(0))) return {};
+  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+}
+
+/// "none" alone clears a list.
+template <class List>
+void fill(const invocation& i, std::string_view flag, List& to) {
+  for (const auto& value : i.values(flag))
+    if (value != "none") *to.Add() = value;
+}
+
+void fill(const invocation& i, pb::Network& n) {
+  n.set_name(i.args[0]);
+  n.set_subnet(i.value("--subnet").value_or(""));
+  n.set_bridge(i.value("--bridge").value_or(""));
+  fill(i, "--dns", *n.mutable_dns());
+  fill(i, "--reserve", *n.mutable_reserved());
+  fill(i, "--tenant", *n.mutable_tenants());
+  if (const auto on = i.value("--nat")) n.set_nat(*on == "on");
+}
+
+result create_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
+  if (i.has("--subnet") == i.has("--bridge"))
+    return refuse("a network needs --subnet, or --bridge instead", "such as --subnet 10.88.0.0/24");
+  if (i.has("--vlan") && !i.has("--bridge"))
+    return refuse("--vlan works only on a bridge", "give --bridge as well");
+  pb::Command command;
+  fill(i, *command.mutable_network_create());
+  // The state takes them apart (runtime/state/rules/cluster/networks.cpp).
+  if (const auto vlan = i.value("--vlan"))
+    *command.mutable_network_create()->mutable_bridge() += "/" + std::string{*vlan};
+  return propose(frame_kind::command, command, c);
+}
+
+result set_network(const invocation& i, const request_context& c) {
+  using n = pb::Network;
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& change = *command.mutable_network_set();
+  fill(i, *change.mutable_network());
+  for (const auto& [flag, field] :
+       {std::pair{"--subnet", n::kSubnetFieldNumber}, std::pair{"--dns", n::kDnsFieldNumber},
+        std::pair{"--nat", n::kNatFieldNumber}, std::pair{"--reserve", n::kReservedFieldNumber},
+        std::pair{"--tenant", n::kTenantsFieldNumber}})
+    if (i.has(flag)) change.add_fields(static_cast<std::uint32_t>(field));
+  if (change.fields().empty()) return refuse("no setting is given", "such as --dns 9.9.9.9");
+  return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_network_change(const procedure_plan& plan) {
+  return plan.inv.has("--tenant") ? make_from_level(plan, rights_level) : nullptr;
+}
+
+result delete_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  command.set_network_delete(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result show_network(const invocation& i, const request_context& c) {
+  if (auto ok = check_network_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.set_network_show(i.args[0]);
+  return ask(query, i, c);
+}
+
+result list_networks(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_network_list()->set_limit(*most);
+  query.mutable_network_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+template <class List>
+std::string joined(const List& all) {
+  std::string out;
+  for (const auto& one : all) out += (out.empty() ? "" : ", ") + one;
+  return out;
+}
+
+bool has_nat(const pb::Network& n) { return n.bridge().empty() && (!n.has_nat() || n.nat()); }
+
+std::string lan_of(const pb::Network& n) {
+  return "bridge " + n.bridge() + (n.vlan() == 0 ? "" : ", VLAN " + std::to_string(n.vlan()));
+}
+
+std::string networks_text(const pb::NetworkItems& networks) {
+  const bool has_tenants =
+      std::ranges::any_of(networks.items(), [](const auto& n) { return !n.tenants().empty(); });
+  std::vector<std::string> titles{"NETWORK", "SUBNET", ">IN USE", ">FREE", "OUTSIDE", "DNS"};
+  if (has_tenants) titles.emplace_back("TENANTS");
+  text_table table(std::move(titles));
+  for (const auto& n : networks.items()) {
+    std::vector<std::string> cells{n.name(),
+                                   n.bridge().empty() ? n.subnet() : lan_of(n),
+                                   std::to_string(n.addresses_used()),
+                                   dash_if(!n.bridge().empty(), std::to_string(n.addresses_free())),
+                                   n.bridge().empty() ? has_nat(n) ? "by NAT" : "no" : "directly",
+                                   dash_if(n.dns().empty(), joined(n.dns()))};
+    const auto* unnamed = n.name() == "default" ? "*" : "-";
+    if (has_tenants) cells.push_back(n.tenants().empty() ? unnamed : joined(n.tenants()));
+    table.add(std::move(cells));
+  }
+  const auto has_bridge = [](const pb::Network& n) { return !n.bridge().empty(); };
+  const char* note =
+      std::ranges::any_of(networks.items(), has_bridge)
+          ? "on a bridge: addresses of that LAN; no rules, names or published ports\n"
+          : "";
+  return table.str() + note + more_text(networks.truncated(), networks.next());
+}
+
+json network_json(const pb::Network& n) {
+  const auto& dns_servers = n.dns();
+  const auto& kept = n.reserved();
+  return {{"name", n.name()},
+          {"subnet", n.subnet()},
+          {"bridge", n.bridge()},
+          {"vlan", n.vlan()},
+          {"nat", has_nat(n)},
+          {"dns", json(std::vector(dns_servers.begin(), dns_servers.end()))},
+          {"reserved", json(std::vector(kept.begin(), kept.end()))},
+          {"used", n.addresses_used()},
+          {"free", n.addresses_free()},
+          {"created_ms", n.created_ms()},
+          {"tenants", json(std::vector(n.tenants().begin(), n.tenants().end()))}};
+}
+
+}  // namespace
+
+const noun& network_noun() {
+  static const noun all{
+      .commands = {{"network", "create", new_network_arg, new_network_flags,
+                    "make a network for VMs", "network create shop --subnet 10.88.0.0/24",
+                    action::request, create_network, make_network_change},
+                   {"network", "set", network_arg, network_set_flags,
+                    "change settings of a network", "network set default --dns 9.9.9.9",
+                    action::request, set_network, make_network_change},
+                   {"network", "show", network_arg, stale_flag,
+                    "show a network, and how many addresses are free", "network show default",
+                    action::request, show_network},
+                   {"network", "list", no_args, network_list_flags, "list all networks of VMs",
+                    "network list", action::request, list_networks},
+                   {"network", "delete", network_arg, no_flags, "delete a network without VMs",
+                    "network delete shop", action::request, delete_network}},
+      .views = {{pb::Answer::kNetworksFieldNumber,
+                 [](const command_result& r, const invocation&, std::size_t) {
+                   return networks_text(r.answer->networks());
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& networks = r.answer->networks();
+                   if ((inv == nullptr || inv->spec->verb != "list") && networks.items_size() == 1)
+                     return network_json(networks.items(0));
+                   return page_json("networks", networks.items(), network_json,
+                                    networks.truncated(), networks.next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,283 @@
+// Nodes: grammar, requests, answers.
+#include <algorithm>
+
+#include "messages/domain/node_name.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
+#include "runtime/cli/commands/cluster/stats.hpp"
+#include "runtime/cli/commands/cluster/top.hpp"
+#include "runtime/cli/commands/vm/firmware.hpp"
+#include "runtime/cli/commands/vm/vm_cpu.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array node_list_flags{with_label, limit, after, stale};
+
+constexpr std::array drain_flags{
+    flag_spec{.name = "--leave",
+              .help = "leave behind what cannot move, and do not wait for copies of disks"},
+    flag_spec{.name = "--force", .help = "drain even if the other nodes are not a majority"},
+    flag_spec{.name = "--settle",
+              .value = "DURATION",
+              .help = "moved VMs must run this long [10s if they have their own OS, else 0]"}};
+
+constexpr std::array undrain_flags{
+    flag_spec{.name = "--back", .help = "bring back the VMs that it had before its last drain"}};
+
+template <bool On>
+result cordon(const invocation& i, const request_context& c) {
+  const auto node = node_number(i.arg(0));
+  if (!node) return tl::unexpected(node.error());
+  pb::Command command;
+  command.mutable_node_cordon()->set_node(*node);
+  command.mutable_node_cordon()->set_cordon(On);
+  return propose(frame_kind::command, command, c);
+}
+
+template <bool On>
+result node_drain(const invocation& i, const request_context& c) {
+  const auto node = node_number(i.arg(0));
+  if (!node) return tl::unexpected(node.error());
+  if (const auto text = i.value("--settle"))
+    if (const auto ms = parse_duration_ms(*text); !ms) return at_flag("--settle", ms.error());
+  pb::Command command;
+  command.mutable_node_drain()->set_node(*node);
+  command.mutable_node_drain()->set_drain(On);
+  command.mutable_node_drain()->set_back(!On && i.has("--back"));
+  return propose(frame_kind::command, command, c);
+}
+
+result node_list(const invocation& i, const request_context& c) {
+  pb::Query query;
+  auto& list = *query.mutable_node_list();
+  if (auto ok = add_constraints(i, "--label", *list.mutable_labels()); !ok)
+    return tl::unexpected(ok.error());
+  const auto limit = limit_flag(i);
+  if (!limit) return tl::unexpected(limit.error());
+  const auto after = number_flag(i, "--after", {}, 0);
+  if (!after) return tl::unexpected(after.error());
+  list.set_limit(*limit);
+  list.set_after(*after);
+  return ask(query, i, c);
+}
+
+result node_show(const invocation& i, const request_context& c) {
+  const auto node = node_number(i.arg(0));
+  if (!node) return tl::unexpected(node.error());
+  pb::Query query;
+  query.mutable_node_show()->set_id(*node);
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// "qemu/tcg,process".
+std::string backends_text(const pb::Node& n) {
+  std::string out;
+  for (const auto b : n.backends()) {
+    out += (out.empty() ? "" : ",") + backend_name(static_cast<pb::Backend>(b));
+    if (b == pb::BACKEND_QEMU && !n.accelerator().empty()) out += "/" + n.accelerator();
+  }
+  return out;
+}
+
+/// "1.5/8G", or "512M/8G": a unit that both have is written once.
+std::string short_size_used_of(std::uint64_t used, std::uint64_t total) {
+  auto first = format_size(used);
+  const auto second = format_size(total);
+  const bool has_unit = !first.empty() && (first.back() < '0' || first.back() > '9');
+  if (has_unit && first.back() == second.back()) first.pop_back();
+  return first + "/" + second;
+}
+
+bool has_own_name(const pb::Node& n) { return is_own_node_name(n.id(), n.name()); }
+
+/// What it has of VMs that run elsewhere.
+std::string kept_text(const pb::Node& n) {
+  if (n.kept().empty()) return {};
+  text_table table({"ID", "SET ASIDE", ">SIZE", "VM"});
+  for (const auto& k : n.kept())
+    table.add({uuid_text(k.id()), k.disk() ? "disk" : "work folder", format_size(k.bytes()),
+               shown_name(k.tenant(), k.vm())});
+  return "\n" + table.str() +
+         (lists_some_kept(n) ? "there may be more: the largest are listed\n" : "") +
+         "'disk delete ID --node " + std::to_string(n.id()) + "' deletes one, and no other copy\n";
+}
+
+/// What the host has, where that is not what VMs are given.
+std::string host_text(const pb::Node& n) {
+  if (!n.has_host()) return {};
+  return std::to_string(n.host().vcpus()) + " processors, " + format_size(n.host().memory_bytes()) +
+         " memory, " + format_size(n.host().disk_bytes()) + " disk";
+}
+
+std::string cpus_text(const pb::QemuOffer& qemu) {
+  std::string out;
+  for (const auto& model : qemu.cpus()) out += (out.empty() ? "" : ", ") + printable(model);
+  return out;
+}
+
+/// Nodes of the first releases do not say what they are by now.
+std::string shown_state(const pb::Node& n) {
+  if (!n.condition().empty()) return n.condition();
+  return n.state() == pb::NODE_CORDONED && n.draining() ? "draining" : state_name(n.state());
+}
+
+/// A disk that cannot be written has no free space for VMs.
+std::uint64_t usable_disk_bytes(const pb::Node& n) {
+  const auto state = shown_state(n);
+  const auto all = n.capacity().disk_bytes();
+  const bool is_shut = state == "disk_full" || state == "read_only";
+  return is_shut ? std::min(all, n.allocated().disk_bytes()) : all;
+}
+
+std::string node_text(const pb::Node& n) {
+  text_fields f;
+  f.add("id", std::to_string(n.id()));
+  f.add("name", n.name());
+  f.add("address", n.address());
+  f.add("state", shown_state(n));
+  f.add("vcpus", used_of(n.allocated().vcpus(), n.capacity().vcpus()) + " used");
+  f.add("memory",
+        size_used_of(n.allocated().memory_bytes(), n.capacity().memory_bytes()) + " used");
+  f.add("disk", size_used_of(n.allocated().disk_bytes(), usable_disk_bytes(n)) + " used");
+  f.add("host", host_text(n));
+  f.add("overcommit", n.overcommit());
+  f.add("backends", dash_if(n.backends().empty(), backends_text(n)));
+  const auto& qemu = n.qemu();
+  f.add("qemu",
+        printable(qemu.version() + (qemu.types().empty() ? "" : ", machine " + qemu.types(0))));
+  f.add("cpu models", cpus_text(qemu));
+  f.add("firmware", firmware_text(n));
+  f.add("network", n.network() + (n.network_reason().empty() ? "" : ": " + n.network_reason()));
+  f.add("devices", devices_text(n));
+  f.add("labels", labels_text(n.labels()));
+  f.add("version", n.version());
+  return f.str() + kept_text(n);
+}
+
+/// Columns that would say nothing are left out, so that a row fits into 80 columns.
+std::string nodes_text(const pb::NodeItems& items) {
+  const bool named = std::ranges::any_of(items.nodes(), has_own_name);
+  const bool labelled =
+      std::ranges::any_of(items.nodes(), [](const pb::Node& n) { return n.labels_size() != 0; });
+  std::vector<std::string> titles{">ID"};
+  if (named) titles.emplace_back("NAME");
+  for (const auto* t : {"ADDRESS", "STATE", ">VCPUS", ">MEMORY", ">DISK", "BACKENDS"})
+    titles.emplace_back(t);
+  if (labelled) titles.emplace_back("LABELS");
+  text_table table(std::move(titles));
+  for (const auto& n : items.nodes()) {
+    const auto& has = n.capacity();
+    const auto& used = n.allocated();
+    std::vector<std::string> row{std::to_string(n.id())};
+    if (named) row.push_back(n.name());
+    row.push_back(n.address());
+    row.push_back(shown_state(n));
+    row.push_back(used_of(used.vcpus(), has.vcpus()));
+    row.push_back(short_size_used_of(used.memory_bytes(), has.memory_bytes()));
+    row.push_back(short_size_used_of(used.disk_bytes(), usable_disk_bytes(n)));
+    row.push_back(backends_text(n));
+    if (labelled) row.push_back(labels_text(n.labels()));
+    table.add(std::move(row));
+  }
+  return table.str() +
+         more_text(items.truncated(), items.next() == 0 ? "" : std::to_string(items.next()));
+}
+
+/// What a node has of VMs that run elsewhere.
+json kept_json(const google::protobuf::RepeatedPtrField<pb::KeptFiles>& kept) {
+  json out = json::array();
+  for (const auto& k : kept)
+    out.push_back({{"id", uuid_text(k.id())},
+                   {"vm", k.vm()},
+                   {"tenant", k.tenant()},
+                   {"bytes", k.bytes()},
+                   {"what", k.disk() ? "disk" : "work folder"}});
+  return out;
+}
+
+json node_json(const pb::Node& node) {
+  json backends = json::array();
+  for (const auto b : node.backends())
+    backends.push_back(backend_name(static_cast<pb::Backend>(b)));
+  return {{"id", node.id()},
+          {"name", node.name()},
+          {"address", node.address()},
+          {"state", state_for_programs(shown_state(node))},
+          {"cordoned", node.cordoned()},
+          {"draining", node.draining()},
+          {"drained_vms", node.drained_size()},
+          {"capacity", resources_json(node.capacity())},
+          {"allocated", resources_json(node.allocated())},
+          {"labels", labels_json(node.labels())},
+          {"devices", devices_json(node)},
+          {"backends", std::move(backends)},
+          {"accelerator", node.accelerator()},
+          {"qemu", qemu_json(node)},
+          {"version", node.version()},
+          {"incarnation", node.incarnation()},
+          {"level", node.level()},
+          {"host", resources_json(node.has_host() ? node.host() : node.capacity())},
+          {"overcommit", node.overcommit()},
+          {"kept", kept_json(node.kept())},
+          {"kept_truncated", lists_some_kept(node)},
+          {"network", node.network()},
+          {"network_reason", node.network_reason()}};
+}
+
+/// `node show` asks for one and gets that one.
+bool is_one(const command_result& r, const invocation* inv) {
+  return inv != nullptr && inv->spec->verb == "show" && r.answer->nodes().nodes_size() == 1;
+}
+
+}  // namespace
+
+const noun& node_noun() {
+  static const noun all{
+      .commands = {command_spec{"node", "list", no_args, node_list_flags,
+                                "list the nodes, their capacity and use", "node list",
+                                action::request, node_list},
+                   command_spec{"node", "show", node_arg, stale_flag,
+                                "show everything about a node", "node show 2", action::request,
+                                node_show},
+                   node_top_command(),
+                   command_spec{"node", "cordon", node_arg, no_flags, "place no new VMs on a node",
+                                "node cordon 2", action::request, cordon<true>},
+                   command_spec{"node", "uncordon", node_arg, no_flags,
+                                "place new VMs on a node again", "node uncordon 2", action::request,
+                                cordon<false>},
+                   command_spec{"node", "drain", node_arg, drain_flags,
+                                "move all VMs, and copies of disks, to other nodes", "node drain 2",
+                                action::request, node_drain<true>, make_drain},
+                   command_spec{"node", "undrain", node_arg, undrain_flags,
+                                "stop draining a node, and place new VMs on it again",
+                                "node undrain 2", action::request, node_drain<false>, make_undrain},
+                   node_invite_command()},
+      .views = {{pb::Answer::kNodesFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t) {
+                   const auto& items = r.answer->nodes();
+                   return is_one(r, &inv) ? node_text(items.nodes(0)) : nodes_text(items);
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& items = r.answer->nodes();
+                   if (is_one(r, inv)) return node_json(items.nodes(0));
+                   return page_json("nodes", items.nodes(), node_json, items.truncated(),
+                                    items.next());
+                 }},
+                node_top_view()}};
+  return all;
+}
+
+}  // namespace blixard::repl

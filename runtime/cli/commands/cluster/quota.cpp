@@ -1,0 +1,151 @@
+// Quotas of tenants: grammar, requests, answers.
+#include <array>
+#include <utility>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array tenant_arg{
+    arg_spec{.name = "TENANT", .kind = completes::listed, .choices = "quota"}};
+constexpr std::array quota_set_flags{
+    flag_spec{.name = "--vms", .value = "N", .help = "how many VMs it may have; none: no limit"},
+    flag_spec{
+        .name = "--vcpus", .value = "N", .help = "virtual CPUs of all its VMs together, or none"},
+    flag_spec{
+        .name = "--memory", .value = "SIZE", .help = "memory of all its VMs together, or none"},
+    flag_spec{
+        .name = "--disk", .value = "SIZE", .help = "disk space of all its VMs together, or none"}};
+constexpr std::array quota_list_flags{limit, after, stale};
+
+checked check_tenant(const invocation& i) {
+  if (is_dns_label(i.arg(0))) return {};
+  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+}
+
+/// What is not given stays as it is; "none" lifts a limit.
+result set_quota(const invocation& i, const request_context& c) {
+  using q = pb::Quota;
+  if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& wanted = *command.mutable_quota_set();
+  wanted.mutable_quota()->set_tenant(i.args[0]);
+  bool any = false;
+  const std::array<std::tuple<std::string_view, std::uint32_t, void (q::*)(std::uint64_t)>, 4> all{
+      {{"--vms", q::kVmsFieldNumber, &q::set_vms},
+       {"--vcpus", q::kVcpusFieldNumber, &q::set_vcpus},
+       {"--memory", q::kMemoryBytesFieldNumber, &q::set_memory_bytes},
+       {"--disk", q::kDiskBytesFieldNumber, &q::set_disk_bytes}}};
+  for (const auto& [flag, field, put] : all) {
+    const auto text = i.value(flag);
+    if (!text) continue;
+    any = true;
+    if (text == "none") {
+      wanted.add_lift(field);
+      continue;
+    }
+    const bool is_size = flag == "--memory" || flag == "--disk";
+    const auto n = is_size ? parse_amount(*text) : parse_unsigned(*text);
+    if (!n) return at_flag(flag, n.error());
+    (wanted.mutable_quota()->*put)(*n);
+  }
+  if (!any) return refuse("no limit is given", "such as --vms 50 or --memory 200G");
+  return propose(frame_kind::command, command, c);
+}
+
+result delete_quota(const invocation& i, const request_context& c) {
+  if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  command.set_quota_delete(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result show_quota(const invocation& i, const request_context& c) {
+  if (auto ok = check_tenant(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.set_quota_show(i.args[0]);
+  return ask(query, i, c);
+}
+
+result list_quotas(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_quota_list()->set_limit(*most);
+  query.mutable_quota_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// "3/50", or "3" where there is no limit.
+std::string use_text(std::uint64_t used, bool limited, std::uint64_t most) {
+  return std::to_string(used) + (limited ? "/" + std::to_string(most) : "");
+}
+std::string size_use_text(std::uint64_t used, bool limited, std::uint64_t most) {
+  return format_size(used) + (limited ? "/" + format_size(most) : "");
+}
+
+std::string quotas_text(const pb::QuotaItems& quotas) {
+  if (quotas.items().empty()) return "no quotas\n";
+  text_table table({"TENANT", ">VMS", ">VCPUS", ">MEMORY", ">DISK"});
+  for (const auto& q : quotas.items()) {
+    const auto& takes = q.used().takes();
+    table.add({q.tenant(), use_text(q.used().vms(), q.has_vms(), q.vms()),
+               use_text(takes.vcpus(), q.has_vcpus(), q.vcpus()),
+               size_use_text(takes.memory_bytes(), q.has_memory_bytes(), q.memory_bytes()),
+               size_use_text(takes.disk_bytes(), q.has_disk_bytes(), q.disk_bytes())});
+  }
+  return table.str() + more_text(quotas.truncated(), quotas.next());
+}
+
+/// A limit that there is not is null.
+json quota_json(const pb::Quota& q) {
+  const auto most = [](bool limited, std::uint64_t n) { return limited ? json(n) : json(nullptr); };
+  auto used = resources_json(q.used().takes());
+  used["vms"] = q.used().vms();
+  return {{"tenant", q.tenant()},
+          {"vms", most(q.has_vms(), q.vms())},
+          {"vcpus", most(q.has_vcpus(), q.vcpus())},
+          {"memory_bytes", most(q.has_memory_bytes(), q.memory_bytes())},
+          {"disk_bytes", most(q.has_disk_bytes(), q.disk_bytes())},
+          {"used", std::move(used)}};
+}
+
+}  // namespace
+
+const noun& quota_noun() {
+  static const noun all{
+      .commands = {{"quota", "set", tenant_arg, quota_set_flags,
+                    "limit what a tenant's VMs may have", "quota set acme --vms 50 --memory 200G",
+                    action::request, set_quota},
+                   {"quota", "show", tenant_arg, stale_flag,
+                    "show the limits of a tenant and what it uses", "quota show acme",
+                    action::request, show_quota},
+                   {"quota", "list", no_args, quota_list_flags, "list all tenants that have limits",
+                    "quota list", action::request, list_quotas},
+                   {"quota", "delete", tenant_arg, no_flags, "remove the limits of a tenant",
+                    "quota delete acme", action::request, delete_quota}},
+      .views = {{pb::Answer::kQuotasFieldNumber,
+                 [](const command_result& r, const invocation&, std::size_t) {
+                   return quotas_text(r.answer->quotas());
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& quotas = r.answer->quotas();
+                   if (inv != nullptr && inv->spec->verb == "show" && quotas.items_size() == 1)
+                     return quota_json(quotas.items(0));
+                   return page_json("quotas", quotas.items(), quota_json, quotas.truncated(),
+                                    quotas.next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,194 @@
+// Rules between VMs: grammar, requests, answers.
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array new_rule_arg{arg_spec{.name = "NAME", .kind = completes::name}};
+constexpr std::array rule_arg{
+    arg_spec{.name = "NAME", .kind = completes::listed, .choices = "rule"}};
+constexpr std::array rule_flags{
+    flag_spec{.name = "--to",
+              .value = "K=V",
+              .help = "who is reached: VMs with this label [all of the tenant]",
+              .repeated = true},
+    flag_spec{.name = "--from",
+              .value = "K=V",
+              .help = "who may connect: VMs with this label [all of the tenant]",
+              .repeated = true},
+    flag_spec{.name = "--from-tenant",
+              .value = "T",
+              .help = "the tenant of the VMs that connect [the same]"},
+    flag_spec{.name = "--from-address",
+              .value = "RANGE",
+              .help = "who may connect: these addresses instead, such as 192.168.0.0/16"},
+    flag_spec{
+        .name = "--port", .value = "N", .help = "only this port, or N-M [all]", .repeated = true},
+    flag_spec{.name = "--protocol",
+              .value = "P",
+              .help = "only this protocol [any; tcp with --port]",
+              .kind = completes::choice,
+              .choices = "tcp|udp|icmp|any"},
+    flag_spec{.name = "--network",
+              .value = "NET",
+              .help = "only on this network [all]",
+              .kind = completes::listed,
+              .choices = "network"},
+    flag_spec{.name = "--deny",
+              .help = "forbid it, whatever other rules allow; open connections stay"},
+    tenant};
+constexpr std::array rule_list_flags{limit, after, stale};
+
+checked check_rule_name(const invocation& i) {
+  if (is_dns_label(i.arg(0))) return {};
+  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+}
+
+checked add_labels(const invocation& i, std::string_view flag,
+                   google::protobuf::RepeatedPtrField<pb::LabelMatch>& to) {
+  for (const auto& text : i.values(flag)) {
+    const auto equals = text.find('=');
+    if (equals == std::string::npos || equals == 0)
+      return refuse(std::string(flag) + ": " + build::quoted(text) + " is not KEY=VALUE",
+                    "such as tier=web");
+    auto& label = *to.Add();
+    label.set_key(text.substr(0, equals));
+    label.set_value(text.substr(equals + 1));
+  }
+  return {};
+}
+
+checked add_port_ranges(const invocation& i, pb::Rule& rule) {
+  for (const std::string_view text : i.values("--port")) {
+    const auto dash = text.find('-');
+    const auto first = parse_unsigned(text.substr(0, dash), 65535);
+    const auto last =
+        dash == std::string_view::npos ? first : parse_unsigned(text.substr(dash + 1), 65535);
+    if (!first || !last || *first == 0 || *last < *first)
+      return refuse("--port: " + build::quoted(text) + " is not a port",
+                    "such as 443 or 8000-8100");
+    auto& range = *rule.add_ports();
+    range.set_first(static_cast<std::uint32_t>(*first));
+    range.set_last(static_cast<std::uint32_t>(*last));
+  }
+  return {};
+}
+
+result create_rule(const invocation& i, const request_context& c) {
+  if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& rule = *command.mutable_rule_create();
+  rule.set_name(i.args[0]);
+  rule.set_to_tenant(tenant_of(i));
+  rule.set_from_tenant(i.value("--from-tenant").value_or(""));
+  rule.set_from_addresses(i.value("--from-address").value_or(""));
+  rule.set_protocol(i.value("--protocol").value_or(""));
+  rule.set_network(i.value("--network").value_or(""));
+  rule.set_deny(i.has("--deny"));
+  const auto ok = add_labels(i, "--to", *rule.mutable_to())
+                      .and_then([&] { return add_labels(i, "--from", *rule.mutable_from()); })
+                      .and_then([&] { return add_port_ranges(i, rule); });
+  if (!ok) return tl::unexpected(ok.error());
+  return propose(frame_kind::command, command, c);
+}
+
+result delete_rule(const invocation& i, const request_context& c) {
+  if (auto ok = check_rule_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  command.set_rule_delete(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result list_rules(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_rule_list()->set_limit(*most);
+  query.mutable_rule_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// "team=shop tier=web", with the tenant where that is not the usual one.
+std::string selector_text(const std::string& tenant_name,
+                          const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
+  std::string out = tenant_name == default_tenant ? "" : tenant_name + ": ";
+  for (const auto& l : labels)
+    out += (out.empty() || out.back() == ' ' ? "" : " ") + l.key() + "=" + l.value();
+  return labels.empty() ? out + "all" : out;
+}
+
+std::string port_text(const pb::PortRange& p) {
+  return std::to_string(p.first()) + (p.last() == p.first() ? "" : "-" + std::to_string(p.last()));
+}
+
+std::string rules_text(const pb::RuleItems& rules) {
+  if (rules.items().empty()) return "no rules: VMs of one tenant on one network reach each other\n";
+  text_table table({"RULE", "DOES", "FROM", "TO", "WHAT", "NETWORK"});
+  for (const auto& r : rules.items()) {
+    std::string what = r.protocol();
+    for (const auto& p : r.ports()) what += " " + port_text(p);
+    table.add(
+        {r.name(), r.deny() ? "shuts" : "opens",
+         r.from_addresses().empty() ? selector_text(r.from_tenant(), r.from()) : r.from_addresses(),
+         selector_text(r.to_tenant(), r.to()), what, dash_if(r.network().empty(), r.network())});
+  }
+  return table.str() + more_text(rules.truncated(), rules.next());
+}
+
+json labels_of(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& labels) {
+  json out = json::object();
+  for (const auto& l : labels) out[l.key()] = l.value();
+  return out;
+}
+
+json rule_json(const pb::Rule& r) {
+  json ports = json::array();
+  for (const auto& p : r.ports()) ports.push_back({{"first", p.first()}, {"last", p.last()}});
+  return {{"name", r.name()},
+          {"network", r.network()},
+          {"tenant", r.to_tenant()},
+          {"to", labels_of(r.to())},
+          {"from_tenant", r.from_tenant()},
+          {"from", labels_of(r.from())},
+          {"from_addresses", r.from_addresses()},
+          {"protocol", r.protocol()},
+          {"ports", std::move(ports)},
+          {"deny", r.deny()},
+          {"created_ms", r.created_ms()}};
+}
+
+}  // namespace
+
+const noun& rule_noun() {
+  static const noun all{
+      .commands = {{"rule", "create", new_rule_arg, rule_flags,
+                    "allow connections between VMs, or forbid them",
+                    "rule create web-in --to team=shop --port 443", action::request, create_rule},
+                   {"rule", "list", no_args, rule_list_flags, "list all rules between VMs",
+                    "rule list", action::request, list_rules},
+                   {"rule", "delete", rule_arg, no_flags, "delete a rule", "rule delete web-in",
+                    action::request, delete_rule}},
+      .views = {{pb::Answer::kRulesFieldNumber,
+                 [](const command_result& r, const invocation&, std::size_t) {
+                   return rules_text(r.answer->rules());
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& rules = r.answer->rules();
+                   if ((inv == nullptr || inv->spec->verb != "list") && rules.items_size() == 1)
+                     return rule_json(rules.items(0));
+                   return page_json("rules", rules.items(), rule_json, rules.truncated(),
+                                    rules.next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,347 @@
+// What is not known is a dash in a table, a dot in a curve, null in a series, and no key elsewhere.
+#include "runtime/cli/commands/cluster/stats.hpp"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <cmath>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/stats/values.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using figure = pb::Figure;
+using figures::is_known;
+using figures::now_of;
+
+struct figure_name {
+  std::string_view title;
+  const char* key;
+};
+/// By pb::Figure::Kind.
+constexpr std::array<figure_name, figures::kind_count> figure_names{
+    {{"cpu", "cpu"},
+     {"host memory", "host_memory_bytes"},
+     {"guest memory", "guest_memory_bytes"},
+     {"disk stored", "disk_stored_bytes"},
+     {"disk full", "disk_full_percent"},
+     {"disk read/s", "disk_read_bytes_per_second"},
+     {"disk write/s", "disk_write_bytes_per_second"},
+     {"network in/s", "network_in_bytes_per_second"},
+     {"network out/s", "network_out_bytes_per_second"}}};
+
+/// A later version may measure more.
+bool has_name(const figure& f) { return figure::Kind_IsValid(f.kind()); }
+
+// ---------------------------------------------------------------- numbers
+
+std::string with_decimals(double value, int decimals) {
+  std::array<char, 32> text{};
+  const auto [end, failed] =
+      std::to_chars(text.begin(), text.end(), value, std::chars_format::fixed, decimals);
+  return failed == std::errc{} ? std::string{text.data(), end} : "-";
+}
+
+/// "512", "1.4K", "212M": no more digits than a measurement has.
+std::string rough_size(double bytes) {
+  constexpr std::array<const char*, 6> units{"", "K", "M", "G", "T", "P"};
+  std::size_t unit = 0;
+  for (; bytes >= 999.5 && unit + 1 < units.size(); ++unit) bytes /= 1024;
+  return with_decimals(bytes, unit != 0 && bytes < 9.95 ? 1 : 0) + units[unit];
+}
+
+std::string figure_text(figures::kind k, double value) {
+  if (!is_known(value)) return "-";
+  if (k == figure::CPU) return with_decimals(value, 2);
+  return k == figure::DISK_FULL ? with_decimals(value, 0) + "%" : rough_size(value);
+}
+
+json figure_json(figures::kind k, double value) {
+  if (!is_known(value)) return nullptr;
+  if (k == figure::CPU || k == figure::DISK_FULL) return std::round(value * 1000) / 1000;
+  return std::llround(value);
+}
+
+// ---------------------------------------------------------------- top
+
+/// "212M/512M"; without the whole where that is not known.
+std::string part_text(double used, std::uint64_t whole) {
+  if (!is_known(used)) return "-";
+  if (whole == 0) return rough_size(used);
+  const auto exact = format_size(whole);
+  const auto rough = rough_size(static_cast<double>(whole));
+  return rough_size(used) + "/" + (exact.size() <= rough.size() ? exact : rough);
+}
+
+template <class Subject>
+std::vector<std::string> top_row(std::vector<std::string> cells, const Subject& s,
+                                 std::uint32_t cpus) {
+  const auto cpu = now_of(s, figure::CPU);
+  cells.push_back(figure_text(figure::CPU, cpu) +
+                  (is_known(cpu) && cpus != 0 ? "/" + std::to_string(cpus) : ""));
+  cells.push_back(part_text(figures::memory_of(s), s.memory_bytes()));
+  cells.push_back(part_text(now_of(s, figure::DISK_STORED), s.disk_bytes()));
+  for (const auto k : {figure::DISK_FULL, figure::DISK_READ, figure::DISK_WRITE, figure::NETWORK_IN,
+                       figure::NETWORK_OUT})
+    cells.push_back(figure_text(k, now_of(s, k)));
+  return cells;
+}
+
+/// Of rows with two cells of their own, and then those of top_row(). On a screen that is too
+/// narrow, columns give way: first those of which nothing is known. Scripts find all of them.
+std::string top_table(const std::string& first, const std::string& second,
+                      const std::vector<std::vector<std::string>>& rows, std::size_t columns) {
+  const std::vector<std::string> titles{first,   second,    ">CPU",     ">MEMORY", ">DISK",
+                                        ">FULL", ">READ/s", ">WRITE/s", ">IN/s",   ">OUT/s"};
+  std::vector<std::size_t> kept{0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+  const auto cells_of = [&kept](const std::vector<std::string>& row) {
+    std::vector<std::string> out;
+    out.reserve(kept.size());
+    for (const auto i : kept) out.push_back(row[i]);
+    return out;
+  };
+  const auto text = [&] {
+    text_table table(cells_of(titles));
+    for (const auto& row : rows) table.add(cells_of(row));
+    return table.str();
+  };
+  auto out = text();
+  const auto give_way = [&](std::size_t column) {
+    if (out.find('\n') <= columns) return;  // the titles end where every row does
+    std::erase(kept, column);
+    out = text();
+  };
+  for (std::size_t i = 4; i < titles.size(); ++i)
+    if (std::ranges::all_of(rows, [i](const auto& row) { return row[i] == "-"; })) give_way(i);
+  for (const std::size_t least : {4U, 1U, 5U}) give_way(least);
+  return out;
+}
+
+node_names names_in_top(const pb::TopItems& items) {
+  node_names out;
+  for (const auto& node : items.nodes()) out.add(node.node(), node.name());
+  for (const auto& node : items.missing()) out.add(node.node(), node.name());
+  return out;
+}
+
+errc why_missing(const pb::TopItems::Missing& node) {
+  const bool is_code = node.error() < static_cast<std::uint32_t>(errc_count);
+  return is_code ? static_cast<errc>(node.error()) : errc::internal;
+}
+
+/// Above the table, which may be longer than the screen.
+std::string missing_nodes_text(const pb::TopItems& items, const node_names& names,
+                               std::string_view lacking) {
+  std::string out;
+  for (const auto& node : items.missing()) {
+    const bool is_older = why_missing(node) == errc::unsupported;
+    out += "node " + names.of(node.node()) +
+           (is_older ? " runs an older version: " : " does not answer: ") + std::string{lacking} +
+           "\n";
+  }
+  return out;
+}
+
+std::string vm_top_text(const command_result& r, const invocation& /*inv*/, std::size_t columns) {
+  const auto& items = r.answer->top();
+  const auto names = names_in_top(items);
+  const auto missing = missing_nodes_text(items, names, "its VMs are not shown");
+  if (items.vms().empty()) return missing.empty() ? "no running VMs\n" : missing;
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(static_cast<std::size_t>(items.vms_size()));
+  for (const auto& vm : items.vms()) {
+    const auto name = shown_name(vm.tenant(), vm.name());
+    rows.push_back(top_row({name, names.of(vm.node())}, vm, vm.vcpus()));
+  }
+  return missing + top_table("NAME", ">NODE", rows, columns) + more_text(items.truncated(), {});
+}
+
+std::string node_top_text(const command_result& r, const invocation& /*inv*/, std::size_t columns) {
+  const auto& items = r.answer->top();
+  const auto names = names_in_top(items);
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(static_cast<std::size_t>(items.nodes_size()));
+  for (const auto& node : items.nodes())
+    rows.push_back(top_row({names.of(node.node()), std::to_string(node.vms())}, node, node.cpus()));
+  return missing_nodes_text(items, names, "it is not shown") +
+         (rows.empty() ? "" : top_table("NODE", ">VMS", rows, columns));
+}
+
+template <class Subject>
+json figures_now_json(const Subject& s) {
+  json out = json::object();
+  for (const auto& f : s.figures())
+    if (has_name(f) && f.has_now())
+      out[figure_names[f.kind()].key] = figure_json(f.kind(), f.now());
+  return out;
+}
+
+json measured_vm_json(const pb::VmFigures& vm) {
+  return {{"name", vm.name()},
+          {"tenant", vm.tenant()},
+          {"node", vm.node()},
+          {"vcpus", vm.vcpus()},
+          {"memory_bytes", vm.memory_bytes()},
+          {"disk_bytes", vm.disk_bytes()},
+          {"figures", figures_now_json(vm)}};
+}
+
+json measured_node_json(const pb::NodeFigures& node) {
+  json out{{"node", node.node()}, {"name", node.name()}, {"vms", node.vms()}};
+  if (node.cpus() != 0) out["cpus"] = node.cpus();
+  if (node.memory_bytes() != 0) out["memory_bytes"] = node.memory_bytes();
+  if (node.disk_bytes() != 0) out["disk_bytes"] = node.disk_bytes();
+  out["figures"] = figures_now_json(node);
+  return out;
+}
+
+json with_missing(json out, const pb::TopItems& items) {
+  out.update(list_json("missing", items.missing(), [](const pb::TopItems::Missing& node) {
+    return json{
+        {"node", node.node()}, {"name", node.name()}, {"code", to_string(why_missing(node))}};
+  }));
+  return out;
+}
+
+// ---------------------------------------------------------------- the past
+
+using period = const figure::Series& (figure::*)() const;
+
+/// Of the known ones.
+double average_of(std::span<const float> steps) {
+  double sum = 0;
+  double count = 0;
+  for (const auto value : steps) {
+    if (!is_known(value)) continue;
+    sum += value;
+    count += 1;
+  }
+  return count == 0 ? figures::unknown : sum / count;
+}
+
+/// From nothing at the bottom to the highest bar at the top.
+std::string curve_of(std::span<const float> steps) {
+  constexpr std::size_t bars_max = 24;
+  constexpr std::array<const char*, 8> heights{"▁", "▂", "▃", "▄", "▅", "▆", "▇", "█"};
+  const auto width = (steps.size() + bars_max - 1) / bars_max;
+  std::vector<double> bars;
+  double top = 0;
+  for (std::size_t at = 0; at < steps.size(); at += width) {
+    bars.push_back(average_of(steps.subspan(at, std::min(width, steps.size() - at))));
+    top = std::fmax(top, bars.back());
+  }
+  std::string out;
+  for (const auto bar : bars) {
+    const auto share = bar > 0 && std::isfinite(top) ? bar / top : 0;
+    const auto height = std::lround(share * static_cast<double>(heights.size() - 1));
+    out += is_known(bar) ? heights[static_cast<std::size_t>(height)] : "·";
+  }
+  return out;
+}
+
+/// Of a level: by how much it has grown since its first step.
+std::string change_text(figures::kind k, double now, std::span<const float> steps) {
+  const auto first = std::ranges::find_if(steps, is_known);
+  if (figures::is_rate(k) || first == steps.end() || !is_known(now)) return {};
+  // As exact as the steps are: what has not changed shows no change.
+  const double change = static_cast<float>(now) - *first;
+  return (change < 0 ? "-" : "+") + figure_text(k, std::abs(change));
+}
+
+std::string period_text(const pb::VmFigures& vm, period of, const std::string& title) {
+  text_table table({title, ">NOW", ">AVERAGE", ">PEAK", ">CHANGE", "CURVE"});
+  for (const auto& f : vm.figures()) {
+    const auto& series = (f.*of)().values();
+    if (!has_name(f) || series.empty()) continue;
+    const std::span steps{series.data(), static_cast<std::size_t>(series.size())};
+    const auto now = now_of(vm, f.kind());
+    double peak = now;
+    for (const auto value : steps) peak = std::fmax(peak, value);
+    table.add({"  " + std::string{figure_names[f.kind()].title}, figure_text(f.kind(), now),
+               figure_text(f.kind(), average_of(steps)), figure_text(f.kind(), peak),
+               change_text(f.kind(), now, steps), curve_of(steps)});
+  }
+  return table.empty() ? "" : table.str();
+}
+
+std::string file_systems_text(const pb::VmFigures& vm) {
+  text_table table({"file systems:", ">USED", ">FULL"});
+  for (const auto& one : vm.file_systems()) {
+    const auto used = static_cast<double>(one.used_bytes());
+    table.add({"  " + printable(one.mount()), part_text(used, one.size_bytes()),
+               figure_text(figure::DISK_FULL, 100 * used / static_cast<double>(one.size_bytes()))});
+  }
+  return table.empty() ? "" : table.str();
+}
+
+std::string vm_figures_text(const command_result& r, const invocation& inv,
+                            std::size_t /*columns*/) {
+  const auto& vm = r.answer->figures();
+  const auto out = period_text(vm, &figure::hour, "last hour:") + last_day_text(vm);
+  if (!out.empty()) return out;
+  return "nothing was measured yet: " + std::string{inv.arg(0)} +
+         " does not run, or has just started\n";
+}
+
+/// Null: nothing is known of it.
+json period_json(const pb::VmFigures& vm, period of) {
+  json out;
+  for (const auto& f : vm.figures()) {
+    const auto& series = (f.*of)();
+    if (!has_name(f) || series.values().empty()) continue;
+    out["step_seconds"] = series.step_seconds();
+    out["end_ms"] = series.end_ms();
+    auto& steps = out["figures"][figure_names[f.kind()].key];
+    for (const auto value : series.values()) steps.push_back(figure_json(f.kind(), value));
+  }
+  return out;
+}
+
+json vm_figures_json(const command_result& r, const invocation* /*inv*/) {
+  const auto& vm = r.answer->figures();
+  auto out = measured_vm_json(vm);
+  out.update(list_json("file_systems", vm.file_systems(), [](const pb::GuestFileSystem& one) {
+    return json{
+        {"mount", one.mount()}, {"used_bytes", one.used_bytes()}, {"size_bytes", one.size_bytes()}};
+  }));
+  out["hour"] = period_json(vm, &figure::hour);
+  out["day"] = period_json(vm, &figure::day);
+  return out;
+}
+
+}  // namespace
+
+std::string last_day_text(const pb::VmFigures& vm) {
+  return period_text(vm, &figure::day, "last day:") + file_systems_text(vm);
+}
+
+view vm_top_view() {
+  return {pb::Answer::kTopFieldNumber, vm_top_text, [](const command_result& r, const invocation*) {
+            const auto& items = r.answer->top();
+            auto out = list_json("vms", items.vms(), measured_vm_json);
+            out["truncated"] = items.truncated();
+            return with_missing(std::move(out), items);
+          }};
+}
+
+view vm_figures_view() {
+  return {pb::Answer::kFiguresFieldNumber, vm_figures_text, vm_figures_json};
+}
+
+view node_top_view() {
+  return {pb::Answer::kTopFieldNumber, node_top_text,
+          [](const command_result& r, const invocation*) {
+            const auto& items = r.answer->top();
+            return with_missing(list_json("nodes", items.nodes(), measured_node_json), items);
+          }};
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,279 @@
+// Tasks of the cluster, such as drains and snapshots: grammar, requests, answers.
+#include "runtime/cli/commands/cluster/tasks.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// By pb::Task::Kind, and by pb::Task::Step.
+constexpr std::array<std::string_view, pb::Task::Kind_ARRAYSIZE> task_kinds{
+    "unknown", "drain",   "move",           "copy",        "verify",  "image",  "snapshot",
+    "backup",  "restore", "cluster-backup", "backup-test", "suspend", "resume", "import"};
+constexpr std::array<std::string_view, pb::Task::Step_ARRAYSIZE> task_steps{
+    "starting", "uploading", "downloading", "copying", "checking", "sending", "booting"};
+
+constexpr std::array task_arg{arg_spec{.name = "ID", .kind = completes::listed, .choices = "task"}};
+constexpr std::array task_list_flags{
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "only those of this tenant",
+              .kind = completes::name},
+    flag_spec{
+        .name = "--vm", .value = "VM", .help = "only those of this VM", .kind = completes::vm},
+    flag_spec{.name = "--node",
+              .value = "NODE",
+              .help = "only those that this node takes part in",
+              .kind = completes::node},
+    flag_spec{.name = "--kind",
+              .value = "KIND",
+              .help = "only those of this kind",
+              .kind = completes::choice,
+              .repeated = true,
+              .choices =
+                  "drain|move|copy|verify|image|snapshot|backup|restore|cluster-backup|backup-test|"
+                  "suspend|resume|import"},
+    limit,
+    after,
+    stale};
+
+tl::expected<std::uint64_t, error> id_of_task(const invocation& i) {
+  if (const auto id = parse_unsigned(i.arg(0)); id && *id != 0) return *id;
+  return build::refuse(
+      build::quoted(i.arg(0)) + " is not the id of a task",
+      i.arg(0) == "-" ? "copies of disks have none, and cannot be cancelled" : "see `task list`");
+}
+
+build::checked add_task_filters(const invocation& i, pb::TaskList& to) {
+  for (const std::string_view flag : {"--tenant", "--vm"})
+    if (const auto name = i.value(flag); name && !is_dns_label(*name))
+      return build::at_flag(
+          flag, make_error(errc::invalid_argument, build::quoted(*name) + " is not a name",
+                           label_hint(*name)));
+  to.set_vm(i.value("--vm").value_or(""));
+  if (i.has("--tenant") || i.has("--vm"))
+    to.set_tenant(std::string{tenant_or_default(i.value("--tenant").value_or(""))});
+  if (const auto text = i.value("--node")) {
+    const auto node = build::node_number(*text);
+    if (!node) return build::at_flag("--node", node.error());
+    to.set_node(*node);
+  }
+  for (const auto& kind : i.values("--kind")) {
+    const auto* const found = std::find(task_kinds.begin() + 1, task_kinds.end(), kind);
+    if (found == task_kinds.end())
+      return build::refuse("--kind: " + build::quoted(kind) + " is no kind of task",
+                           "see `help task list`");
+    to.add_kinds(static_cast<pb::Task::Kind>(found - task_kinds.begin()));
+  }
+  return {};
+}
+
+build::result list_tasks(const invocation& i, const request_context& c) {
+  const auto most = build::limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  auto& wanted = *query.mutable_task_list();
+  wanted.set_limit(*most);
+  wanted.set_after(i.value("--after").value_or(""));
+  if (auto ok = add_task_filters(i, wanted); !ok) return tl::unexpected(ok.error());
+  return build::ask(query, i, c);
+}
+
+build::result show_task(const invocation& i, const request_context& c) {
+  const auto id = id_of_task(i);
+  if (!id) return tl::unexpected(id.error());
+  pb::Query query;
+  query.set_task_show(*id);
+  return build::ask(query, i, c);
+}
+
+build::result cancel_task(const invocation& i, const request_context& c) {
+  const auto id = id_of_task(i);
+  if (!id) return tl::unexpected(id.error());
+  pb::Command command;
+  command.set_task_cancel(*id);
+  return build::propose(frame_kind::command, command, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// A newer node may know more of them.
+template <class Names>
+std::string name_among(const Names& names, int number) {
+  const auto place = static_cast<std::size_t>(number);
+  return std::string{place < names.size() ? names[place] : "unknown"};
+}
+
+/// "40s", "6m", "3h", "2d".
+std::string task_age(const pb::Task& t) {
+  if (!t.has_age_ms()) return "-";
+  const auto s = t.age_ms() / 1000;
+  if (s < 120) return std::to_string(s) + "s";
+  if (s < 7200) return std::to_string(s / 60) + "m";
+  return s < 172'800 ? std::to_string(s / 3600) + "h" : std::to_string(s / 86'400) + "d";
+}
+
+/// "12 of 17 VMs", "80 %", "downloading, 43 % of 2.1G".
+std::string how_far(const pb::Task& t) {
+  if (t.cancelled()) return "cancelled";
+  if (t.kind() == pb::Task::DRAIN && t.vms() != 0)
+    return std::to_string(t.vms_done()) + " of " + std::to_string(t.vms()) +
+           (t.vms() == 1 ? " VM" : " VMs");
+  auto percent = dash_if(!t.has_percent(), std::to_string(t.percent()) + " %");
+  if (!t.has_progress()) return percent;
+  const auto& p = t.progress();
+  auto step = name_among(task_steps, p.step());
+  if (p.total() != 0) return step + ", " + percent + " of " + format_size(p.total());
+  return p.done() == 0 ? step : step + ", " + format_size(p.done());
+}
+
+std::size_t widest_line(std::string_view text) {
+  std::size_t widest = 0;
+  for (std::size_t at = 0; at < text.size();) {
+    const auto end = std::min(text.find('\n', at), text.size());
+    widest = std::max(widest, display_width(text.substr(at, end - at)));
+    at = end + 1;
+  }
+  return widest;
+}
+
+/// The first thing that each waits for has the rest of the screen.
+std::string tasks_text(const pb::TaskItems& tasks, const invocation& inv, std::size_t columns) {
+  if (tasks.items().empty()) return "no tasks\n";
+  constexpr std::size_t narrowest = 24;
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(static_cast<std::size_t>(tasks.items_size()));
+  text_table narrow({">ID", "WHAT", "BY", "NODE", ">SINCE", "DONE"});
+  for (const auto& t : tasks.items()) {
+    rows.push_back({dash_if(t.id() == 0, std::to_string(t.id())), printable(t.what()),
+                    dash_if(t.by().empty(), printable(t.by())),
+                    dash_if(t.node() == 0, inv.names().of(t.node())), task_age(t), how_far(t)});
+    narrow.add(rows.back());
+  }
+  const auto waits = [](const pb::Task& t) { return !t.waiting().empty(); };
+  const auto more = more_text(tasks.truncated(), tasks.next());
+  if (std::ranges::none_of(tasks.items(), waits)) return narrow.str() + more;
+  const auto room = std::max(columns - std::min(columns, widest_line(narrow.str()) + 2), narrowest);
+  text_table table({">ID", "WHAT", "BY", "NODE", ">SINCE", "DONE", "WAITS"});
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const auto& t = tasks.items(static_cast<int>(i));
+    if (waits(t)) rows[i].push_back(abridged(printable(t.waiting(0)), room));
+    table.add(std::move(rows[i]));
+  }
+  return table.str() + more;
+}
+
+std::string task_text(const pb::Task& t, const invocation& inv) {
+  text_fields out;
+  out.add("id", std::to_string(t.id()));
+  out.add("what", printable(t.what()));
+  if (t.part_of() != 0) out.add("part of", "task " + std::to_string(t.part_of()));
+  out.add("tenant", printable(t.tenant()));
+  out.add("by", printable(t.by()));
+  if (t.node() != 0) out.add("node", inv.names().of(t.node()));
+  if (t.since_ms() != 0)
+    out.add("since", format_utc(t.since_ms()) + (t.has_age_ms() ? " (" + task_age(t) + ")" : ""));
+  out.add("done", t.cancelled() ? "cancelled; it ends when its node has heard of it" : how_far(t));
+  for (int i = 0; i < t.waiting_size(); ++i)
+    out.add(i == 0 ? "waits" : "", printable(t.waiting(i)));
+  if (t.more_waits() != 0) out.add("", "and " + std::to_string(t.more_waits()) + " more");
+  return out.str();
+}
+
+json task_wait_json(const pb::Why& why, const std::string& text) {
+  const bool of_vm = why.code() == pb::Why::WAITS_FOR_VM;
+  const bool of_disk = why.code() == pb::Why::WAITS_FOR_DISK;
+  const auto name = [&](bool has, int place) {
+    return has && place < why.names_size() ? why.names(place) : std::string{};
+  };
+  auto code = pb::Why::Code_Name(of_vm ? why.because().code() : why.code());
+  for (char& c : code)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  return {{"code", code},
+          {"tenant", name(of_vm || of_disk, 0)},
+          {"vm", name(of_vm, 1)},
+          {"disk", name(of_disk, 1)},
+          {"text", text}};
+}
+
+/// What is not known, or not there, is null.
+json task_json(const pb::Task& t) {
+  const auto known = [](bool is, auto value) { return is ? json(value) : json(nullptr); };
+  const auto& p = t.progress();
+  const bool is_drain = t.kind() == pb::Task::DRAIN;
+  json waits = json::array();
+  for (int i = 0; i < std::min(t.waits_size(), t.waiting_size()); ++i)
+    waits.push_back(task_wait_json(t.waits(i), t.waiting(i)));
+  return {{"id", known(t.id() != 0, t.id())},
+          {"key", t.key()},
+          {"kind", name_among(task_kinds, t.kind())},
+          {"what", t.what()},
+          {"by", t.by()},
+          {"tenant", t.tenant()},
+          {"vm", t.vm()},
+          {"name", t.name()},
+          {"node", known(t.node() != 0, t.node())},
+          {"to", known(t.to() != 0, t.to())},
+          {"part_of", known(t.part_of() != 0, t.part_of())},
+          {"since_ms", known(t.since_ms() != 0, t.since_ms())},
+          {"age_ms", known(t.has_age_ms(), t.age_ms())},
+          {"back", t.back()},
+          {"cancelled", t.cancelled()},
+          {"percent", known(t.has_percent(), t.percent())},
+          {"step", known(t.has_progress(), name_among(task_steps, p.step()))},
+          {"done_bytes", known(t.has_progress(), p.done())},
+          {"total_bytes", known(p.total() != 0, p.total())},
+          {"done_vms", known(is_drain, t.vms_done())},
+          {"total_vms", known(is_drain, t.vms())},
+          {"progress", how_far(t)},
+          {"waits", std::move(waits)},
+          {"more_waits", t.more_waits()}};
+}
+
+bool is_one_task(const pb::TaskItems& tasks, const invocation* inv) {
+  return inv != nullptr && inv->spec->verb == "show" && tasks.items_size() == 1;
+}
+
+}  // namespace
+
+std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
+  const auto number = std::to_string(id);
+  return subject + " continues: `task show " + number + "` says how far it is, `task cancel " +
+         number + "` ends it";
+}
+
+const noun& task_noun() {
+  static const noun all{
+      .commands = {{"task", "list", no_args, task_list_flags,
+                    "list what is under way: drains, moves, copies, images, backups",
+                    "task list --node 2", action::request, list_tasks},
+                   {"task", "show", task_arg, stale_flag,
+                    "show how far a task is and what it waits for", "task show 1431",
+                    action::request, show_task},
+                   {"task", "cancel", task_arg, no_flags, "end a task before it is done",
+                    "task cancel 1431", action::request, cancel_task}},
+      .views = {{pb::Answer::kTasksFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t columns) {
+                   const auto& tasks = r.answer->tasks();
+                   return is_one_task(tasks, &inv) ? task_text(tasks.items(0), inv)
+                                                   : tasks_text(tasks, inv, columns);
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& tasks = r.answer->tasks();
+                   if (is_one_task(tasks, inv)) return task_json(tasks.items(0));
+                   return page_json("tasks", tasks.items(), task_json, tasks.truncated(),
+                                    tasks.next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,294 @@
+// Tokens and invitations: grammar, requests, answers.
+//
+//   whoami ─► the cluster's authority and addresses ─► a secret is drawn here ─► its hash is sent
+//
+// So the word (runtime/net/tls/token.hpp) exists on this side only, and is shown once. A result
+// carries the words as its text, one a line, beside the rows of its answer.
+#include <array>
+#include <utility>
+
+#include "runtime/base/text/endpoint.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::uint64_t hour_s = 3600;
+constexpr std::uint64_t day_s = 24 * hour_s;
+constexpr std::uint64_t lasts_max_s = 3650 * day_s;
+constexpr bounds invitations{1, 100};
+
+constexpr std::array owner_arg{
+    arg_spec{.name = "NAME", .kind = completes::listed, .choices = "access"}};
+constexpr std::array token_arg{
+    arg_spec{.name = "ID", .kind = completes::listed, .choices = "token"}};
+constexpr std::array token_flags{
+    flag_spec{.name = "--days", .value = "N", .help = "how long it lasts, such as 7 or 0.5 [90]"}};
+constexpr std::array token_list_flags{limit, after, stale};
+constexpr std::array invite_flags{
+    flag_spec{.name = "--count", .value = "N", .help = "for how many hosts: each needs a word [1]"},
+    flag_spec{.name = "--hours", .value = "N", .help = "how long a word can be used [1]"},
+    flag_spec{.name = "--id",
+              .value = "N",
+              .help = "as this node, which has lost its disk or was removed [a new one]"}};
+
+bool invites(const invocation& i) { return i.spec->verb == "invite"; }
+
+/// Without the hash.
+tl::expected<pb::TokenCreate, error> token_wanted(const invocation& i) {
+  const std::string flag = invites(i) ? "--hours" : "--days";
+  const auto unit_s = static_cast<double>(invites(i) ? hour_s : day_s);
+  const auto units = parse_fraction(i.value(flag).value_or(invites(i) ? "1" : "90"),
+                                    {0, static_cast<double>(lasts_max_s) / unit_s});
+  if (!units) return at_flag(flag, units.error());
+  pb::TokenCreate out;
+  out.set_lasts_seconds(static_cast<std::uint64_t>(*units * unit_s));
+  if (out.lasts_seconds() == 0) return refuse(flag + " must be at least a second");
+  if (!invites(i)) {
+    if (!is_dns_label(i.arg(0)))
+      return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+    out.set_name(i.args[0]);
+    return out;
+  }
+  const auto id = number_flag(i, "--id", {.min = 1}, 0);
+  if (!id) return tl::unexpected(id.error());
+  const auto count = number_flag(i, "--count", invitations, 1);
+  if (!count) return tl::unexpected(count.error());
+  if (*id != 0 && *count > 1) return refuse("--id is for one host", "leave out --count or --id");
+  out.set_host(*id);
+  return out;
+}
+
+result propose_token(const pb::TokenCreate& wanted, const request_context& c) {
+  pb::Command command;
+  *command.mutable_token_create() = wanted;
+  return propose(frame_kind::command, command, c);
+}
+
+/// The procedure does it; this checks what was typed.
+result create_token(const invocation& i, const request_context& c) {
+  return token_wanted(i).and_then([&](const auto& wanted) { return propose_token(wanted, c); });
+}
+
+result revoke_token(const invocation& i, const request_context& c) {
+  // A word must not get into the log.
+  if (i.arg(0).empty() || i.arg(0).find_first_not_of("0123456789abcdef") != std::string_view::npos)
+    return refuse("that is not the id of a token", "`token list` has the ids, such as 7f3a9c");
+  pb::Command command;
+  command.set_token_revoke(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result list_tokens(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_token_list()->set_limit(*most);
+  query.mutable_token_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+class word_making final : public rights_procedure {
+ public:
+  using rights_procedure::rights_procedure;
+
+  task::step start(task_clock now) override {
+    const auto wanted = token_wanted(inv_);
+    if (!wanted) return finish_with(wanted.error());
+    if (!op_.client.empty())
+      return finish_with(make_error(
+          errc::unsupported,
+          inv_.spec->name() + " takes no client and seq: its word cannot be shown a second time",
+          "leave them out; `token list` shows what was made"));
+    wanted_ = *wanted;
+    count_ = static_cast<int>(number_flag(inv_, "--count", invitations, 1).value_or(1));
+    return rights_procedure::start(now);
+  }
+
+ private:
+  task::step begin(task_clock now) override { return ask_who(now); }
+
+  task::step take(command_result got, task_clock now) override {
+    if (!got.ok()) return finish_with(std::move(got));
+    if (got.answer->has_caller()) return take_cluster(got.answer->caller(), now);
+    if (word_.authority.size() != net::word::part_bytes || got.answer->tokens().items().empty())
+      return finish_with(
+          make_error(errc::conflict, "your roles have changed meanwhile", "run the command again"));
+    *made_.add_items() = got.answer->tokens().items(0);
+    if (has_word_) words_ += word_.text() + "\n";
+    if (made_.items_size() < count_) return make_one(now);
+    auto all = std::make_shared<pb::Answer>(*got.answer);
+    *all->mutable_tokens() = made_;
+    got.answer = std::move(all);
+    got.text = words_;
+    auto end = finish_with(std::move(got));
+    end.note = note();
+    return end;
+  }
+
+  /// Who is told of no authority has no TLS or no role: the cluster's refusal says which.
+  task::step take_cluster(const pb::Caller& caller, task_clock now) {
+    has_word_ = !invites(inv_) || caller.own_authority();
+    if (!has_word_ && wanted_.host() == 0 && !caller.authority().empty())
+      return finish_with(make_error(
+          errc::unsupported,
+          "the nodes of this cluster have certificates of your own authority, so it has no words "
+          "for hosts",
+          "give the host a certificate, and start its node with --join; `node invite --id N` lets "
+          "a removed node join again"));
+    word_.is = invites(inv_) ? net::word::kind::invitation : net::word::kind::token;
+    word_.authority = caller.authority();
+    word_.addresses.clear();
+    for (const auto& address : caller.addresses())
+      if (const auto where = parse_endpoint(address)) word_.addresses.push_back(*where);
+    return make_one(now);
+  }
+
+  task::step make_one(task_clock now) {
+    word_.secret = net::draw_secret();
+    wanted_.set_hash(net::hash_of_secret(word_.secret));
+    return send_one(propose_token(wanted_, context(now)));
+  }
+
+  [[nodiscard]] std::string note() const {
+    const auto& first = made_.items(0);
+    const auto ends = format_utc(first.ends_ms());
+    if (!has_word_) return {};
+    if (invites(inv_))
+      return std::string{count_ == 1 ? "run this on the new host" : "run one on each new host"} +
+             " before " + ends + "; a word works once";
+    return "token " + first.id() + " of " + first.name() + " ends " + ends +
+           "; its word is shown only now, for `blixard login` or BLIXARD_TOKEN";
+  }
+
+  pb::TokenCreate wanted_;
+  int count_ = 1;
+  bool has_word_ = true;  // else the row alone lets a node in, with the users' certificate
+  net::word word_;
+  pb::TokenItems made_;
+  std::string words_;
+};
+
+class rekeying final : public rights_procedure {
+ public:
+  using rights_procedure::rights_procedure;
+
+ private:
+  task::step take(command_result got, task_clock /*now*/) override {
+    auto end = finish_with(std::move(got));
+    if (end.result->ok())
+      end.note =
+          "words go on working, and a login trusts only the new authority from its next use on; "
+          "a word in BLIXARD_TOKEN trusts the old one, too, until you replace it by a new token";
+    return end;
+  }
+};
+
+result rekey(const invocation& /*i*/, const request_context& c) {
+  pb::Query query;
+  query.mutable_rekey();
+  return make_request(frame_kind::local, query, c);
+}
+
+template <class Procedure>
+std::unique_ptr<procedure> make_steps(const procedure_plan& plan) {
+  return std::make_unique<Procedure>(plan);
+}
+
+// ---------------------------------------------------------------- answers
+
+std::vector<std::string> words_in(const command_result& r) {
+  return split_words(r.text).value_or(std::vector<std::string>{});
+}
+
+std::string bearer_text(const pb::Token& t) {
+  if (!t.name().empty()) return t.name();
+  return t.host() == 0 ? "(a new host)" : "(node " + std::to_string(t.host()) + ")";
+}
+
+std::string tokens_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+  const auto& tokens = r.answer->tokens();
+  if (tokens.items().empty()) return "no tokens\n";
+  if (inv.spec->verb != "list") {
+    std::string out;
+    for (const auto& word : words_in(r))
+      out += (invites(inv) ? "sudo blixard join " : "") + word + "\n";
+    if (!out.empty()) return out;
+    return "node " + std::to_string(tokens.items(0).host()) + " may join again before " +
+           format_utc(tokens.items(0).ends_ms()) +
+           ": start it with --join and a certificate of your own authority\n";
+  }
+  text_table table({"ID", "FOR", "ENDS", "MADE BY", "USED FROM"});
+  for (const auto& t : tokens.items())
+    table.add({t.id(), bearer_text(t), format_utc(t.ends_ms()),
+               t.by() + (t.parent().empty() ? "" : " with token " + t.parent()),
+               dash_if(t.used_from().empty(), t.used_from())});
+  return table.str() + more_text(tokens.truncated(), tokens.next());
+}
+
+json token_json(const pb::Token& t) {
+  return {{"id", t.id()},           {"name", t.name()},       {"node", t.host()},
+          {"by", t.by()},           {"parent", t.parent()},   {"created_ms", t.created_ms()},
+          {"ends_ms", t.ends_ms()}, {"used_ms", t.used_ms()}, {"used_from", t.used_from()}};
+}
+
+json tokens_json(const command_result& r, const invocation* inv) {
+  const auto& tokens = r.answer->tokens();
+  if (inv == nullptr || inv->spec->verb == "list" || tokens.items().empty())
+    return page_json("tokens", tokens.items(), token_json, tokens.truncated(), tokens.next());
+  auto out = list_json("invitations", tokens.items(), token_json);
+  auto& made = out.front();
+  auto words = words_in(r);
+  words.resize(made.size());
+  for (std::size_t i = 0; i < words.size(); ++i) made[i]["word"] = words[i];
+  return invites(*inv) ? out : made.front();
+}
+
+}  // namespace
+
+command_spec node_invite_command() {
+  return {"node",
+          "invite",
+          no_args,
+          invite_flags,
+          "make a word with which a host joins",
+          "node invite --count 2",
+          action::request,
+          create_token,
+          make_steps<word_making>};
+}
+
+command_spec cluster_rekey_command() {
+  return {"cluster",
+          "rekey",
+          no_args,
+          no_flags,
+          "give the cluster a new authority, as after a stolen disk",
+          "cluster rekey",
+          action::request,
+          rekey,
+          make_steps<rekeying>};
+}
+
+const noun& token_noun() {
+  static const noun all{
+      .commands = {{"token", "create", owner_arg, token_flags,
+                    "make a word with which a name logs in", "token create alice --days 30",
+                    action::request, create_token, make_steps<word_making>},
+                   {"token", "list", no_args, token_list_flags, "list tokens and invitations",
+                    "token list", action::request, list_tokens},
+                   {"token", "revoke", token_arg, no_flags, "end a token or an invitation now",
+                    "token revoke 7f3a9c", action::request, revoke_token}},
+      .views = {{pb::Answer::kTokensFieldNumber, tokens_text, tokens_json}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,360 @@
+// Figures are in no state: each node has those of its own VMs. So `vm top` and `node top` ask for
+// the list of nodes, then every node, by way of the one that the client is connected to, and put
+// the answers together. A node that does not answer costs two seconds, and is named.
+#include "runtime/cli/commands/cluster/top.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/limits.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/vm_migrate.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/stats/order.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t node_answers_ms = 2000;  // unless the command has a --timeout of its own
+constexpr std::uint32_t history_comes_ms = 1000;
+constexpr std::size_t nodes_at_once = 128;  // a connection may have 256 requests
+
+constexpr flag_spec sort_by{.name = "--sort",
+                            .value = "BY",
+                            .help = "what to sort by, the largest first [cpu]",
+                            .kind = completes::choice,
+                            .choices = "cpu|memory|disk|full|io|network|name"};  // pb::Top::Order
+constexpr flag_spec once{.name = "--once", .help = "print it once, also on a terminal"};
+constexpr std::array vm_top_flags{
+    sort_by,
+    flag_spec{
+        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "only of this tenant [all]",
+              .kind = completes::name},
+    limit,
+    once,
+    stale};
+constexpr std::array node_top_flags{sort_by, once, stale};
+constexpr std::array figures_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
+constexpr std::array figures_flags{tenant, stale};
+
+tl::expected<pb::Top, error> top_wanted(const invocation& i) {
+  pb::Top out;
+  const auto orders = split_choices(sort_by.choices);
+  const auto order = std::ranges::find(orders, i.value("--sort").value_or(orders.front()));
+  out.set_order(static_cast<pb::Top::Order>(order - orders.begin()));
+  if (i.spec->group != "vm") return out;
+  out.set_tenant(i.value("--tenant").value_or(""));
+  if (i.has("--tenant") && !is_dns_label(out.tenant()))
+    return build::refuse("--tenant: " + build::quoted(out.tenant()) + " is not a name",
+                         label_hint(out.tenant()));
+  if (const auto text = i.value("--node"))
+    if (const auto node = build::node_number(*text); !node)
+      return build::at_flag("--node", node.error());
+  const auto most = build::limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  out.set_limit(*most == 0 ? static_cast<std::uint32_t>(limits::list_max_items) : *most);
+  return out;
+}
+
+/// The node answers by itself, also without a leader.
+request question_to(node_id node, pb::Query query, std::uint32_t timeout_ms) {
+  query.set_stale(true);
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  auto out = build::make_request(frame_kind::local, query, c);
+  out.target = node;
+  return out;
+}
+
+request top_question(node_id node, const pb::Top& wanted, std::uint32_t timeout_ms) {
+  pb::Query query;
+  *query.mutable_top() = wanted;
+  return question_to(node, std::move(query), timeout_ms);
+}
+
+build::result top_request(const invocation& i, const request_context& c) {
+  return top_wanted(i).map([&](const pb::Top& w) { return top_question({}, w, c.timeout_ms); });
+}
+
+build::result figures_request(const invocation& i, const request_context& c) {
+  if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.mutable_vm_figures()->set_tenant(build::tenant_of(i));
+  query.mutable_vm_figures()->set_name(i.args[0]);
+  return build::ask(query, i, c);
+}
+
+pb::Query figures_of(const pb::Vm& vm) {
+  pb::Query query;
+  query.mutable_vm_figures()->set_tenant(vm.spec().tenant());
+  query.mutable_vm_figures()->set_name(vm.spec().name());
+  return query;
+}
+
+std::vector<std::string> list_of_nodes(const invocation& i) {
+  std::vector<std::string> words{"node", "list"};
+  if (i.has("--stale")) words.emplace_back("--stale");
+  return words;
+}
+
+class top_of_all final : public procedure {
+ public:
+  explicit top_of_all(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), list_(list_of_nodes(plan.inv)) {}
+
+  task::step start(task_clock now) override {
+    auto wanted = top_wanted(inv_);
+    if (!wanted) return finish_with(wanted.error());
+    wanted_ = std::move(*wanted);
+    until_ = deadline{now, timeout_ms_};
+    return list_.ask(now, timeout_ms_);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (asked_ == 0) return on_page(r, now);
+    take(nodes_[which - pages_], result_of(r));
+    ++answered_;
+    return go_on(now);
+  }
+
+ private:
+  struct member {
+    std::uint64_t id = 0;
+    std::string name;
+  };
+
+  task::step on_page(const reply& r, task_clock now) {
+    const bool is_last = list_.take(r);
+    ++pages_;
+    if (!list_.page().ok()) return finish_with(list_.page());
+    for (const auto& node : list_.page().answer->nodes().nodes()) meet(node);
+    if (!is_last) return list_.ask(now, until_.left_ms(now));
+    if (only_ != 0 && nodes_.empty() && found_.missing().empty())
+      return finish_with(make_error(errc::not_found,
+                                    "there is no node " + std::to_string(only_) + " that runs VMs",
+                                    "see `node list`"));
+    return go_on(now);
+  }
+
+  /// A witness never registers, and has no incarnation.
+  void meet(const pb::Node& node) {
+    if (node.state() == pb::NODE_LEFT || node.incarnation() == 0) return;
+    if (only_ != 0 && node.id() != only_) return;
+    if (node.state() == pb::NODE_DOWN) return miss({node.id(), node.name()}, errc::unavailable);
+    nodes_.push_back({node.id(), node.name()});
+  }
+
+  void miss(const member& node, errc why) {
+    auto& missing = *found_.add_missing();
+    missing.set_node(node.id);
+    missing.set_name(node.name);
+    missing.set_error(static_cast<std::uint32_t>(why));
+  }
+
+  void take(const member& node, const command_result& r) {
+    if (!r.ok()) return miss(node, r.failure.code);
+    const auto& got = r.answer->top();
+    if (got.nodes().empty()) return miss(node, errc::unsupported);
+    auto& host = *found_.add_nodes() = got.nodes(0);
+    host.set_node(node.id);
+    host.set_name(node.name);
+    found_.mutable_vms()->MergeFrom(got.vms());
+    found_.set_truncated(found_.truncated() || got.truncated());
+    // Not after each answer: sorting is what costs.
+    if (static_cast<std::size_t>(found_.vms_size()) > 2 * std::size_t{wanted_.limit()})
+      figures::keep_top(found_, wanted_.order(), wanted_.limit());
+  }
+
+  task::step go_on(task_clock now) {
+    if (answered_ == nodes_.size()) return finish_with(whole());
+    const auto left_ms = until_.left_ms(now);
+    const auto wait_ms = inv_.has("--timeout") ? left_ms : std::min(left_ms, node_answers_ms);
+    task::step out{.what = task::step::kind::send};
+    while (asked_ < nodes_.size() && asked_ - answered_ < nodes_at_once)
+      out.send.push_back(top_question(node_id{nodes_[asked_++].id}, wanted_, wait_ms));
+    return out;
+  }
+
+  command_result whole() {
+    figures::keep_top(found_, wanted_.order(), wanted_.limit());
+    const auto comes_first = [order = wanted_.order()](const auto* a, const auto* b) {
+      const auto x = figures::weight_of(*a, order);
+      const auto y = figures::weight_of(*b, order);
+      return x != y ? x > y : natural_less(a->name(), b->name());
+    };
+    auto& nodes = *found_.mutable_nodes();
+    std::sort(nodes.pointer_begin(), nodes.pointer_end(), comes_first);
+    auto& missing = *found_.mutable_missing();
+    std::sort(missing.pointer_begin(), missing.pointer_end(),
+              [](const auto* a, const auto* b) { return a->node() < b->node(); });
+    auto answer = std::make_shared<pb::Answer>();
+    *answer->mutable_top() = std::move(found_);
+    auto out = list_.page();
+    out.answer = std::move(answer);
+    return out;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const std::uint64_t only_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
+  pb::Top wanted_;
+  deadline until_;
+  pages list_;
+  std::size_t pages_ = 0;      // of that list: the requests before those to nodes
+  std::vector<member> nodes_;  // that are asked, in this order
+  std::size_t asked_ = 0;
+  std::size_t answered_ = 0;
+  pb::TopItems found_;
+};
+
+std::unique_ptr<procedure> make_top(const procedure_plan& plan) {
+  return std::make_unique<top_of_all>(plan);
+}
+
+/// An earlier release does not know the question, and cannot pass it on to the VM's node.
+class vm_measuring final : public procedure {
+ public:
+  explicit vm_measuring(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    return send_one(figures_request(inv_, {.timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which == 1) return got.ok() ? ask_node_of(got.answer->vm(), now) : finish_with(got);
+    if (got.failure.code != errc::unsupported) return finish_with(std::move(got));
+    if (which == 0) return send_one(build::vm_show(inv_, {.timeout_ms = until_.left_ms(now)}));
+    return finish_with(make_error(errc::unsupported,
+                                  "node " + inv_.names().of(node_) + ", which has VM '" +
+                                      inv_.args[0] +
+                                      "', runs an earlier release that measures nothing",
+                                  "update it: `node list` shows the versions"));
+  }
+
+ private:
+  task::step ask_node_of(const pb::Vm& vm, task_clock now) {
+    node_ = vm.node();
+    if (node_ == 0)
+      return finish_with(make_error(
+          errc::invalid_state, "VM '" + inv_.args[0] + "' is on no node, so it has no figures"));
+    return send_one(question_to(node_id{node_}, figures_of(vm), until_.left_ms(now)));
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  deadline until_;
+  std::uint64_t node_ = 0;
+};
+
+std::unique_ptr<procedure> make_vm_measuring(const procedure_plan& plan) {
+  return std::make_unique<vm_measuring>(plan);
+}
+
+/// The VM is shown whatever comes of the second question.
+class vm_showing final : public procedure {
+ public:
+  explicit vm_showing(const procedure_plan& plan) : inv_(plan.inv), timeout_ms_(plan.timeout_ms) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    return send_one(build::vm_show(inv_, c));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (which != 0) return finish_with(with_figures(result_of(r)));
+    shown_ = result_of(r);
+    if (!shown_.ok() || shown_.answer->vm().node() == 0) return finish_with(shown_);
+    const auto& vm = shown_.answer->vm();
+    return send_one(question_to(node_id{vm.node()}, figures_of(vm),
+                                std::min(until_.left_ms(now), history_comes_ms)));
+  }
+
+ private:
+  command_result with_figures(const command_result& r) {
+    if (!r.ok()) return shown_;
+    auto answer = std::make_shared<pb::Answer>(*shown_.answer);
+    *answer->mutable_vm()->mutable_figures() = r.answer->figures();
+    shown_.answer = std::move(answer);
+    return shown_;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  deadline until_;
+  command_result shown_;
+};
+
+}  // namespace
+
+command_spec vm_top_command() {
+  return {"vm",
+          "top",
+          no_args,
+          vm_top_flags,
+          "show what the running VMs use, the busiest first",
+          "vm top --sort memory",
+          action::request,
+          top_request,
+          make_top};
+}
+
+command_spec vm_figures_command() {
+  return {"vm",
+          "figures",
+          figures_arg,
+          figures_flags,
+          "show what a VM has used in the last hour and day",
+          "vm figures web",
+          action::request,
+          figures_request,
+          make_vm_measuring};
+}
+
+command_spec node_top_command() {
+  return {"node",
+          "top",
+          no_args,
+          node_top_flags,
+          "show what the hosts use, the busiest first",
+          "node top",
+          action::request,
+          top_request,
+          make_top};
+}
+
+std::unique_ptr<procedure> make_vm_showing(const procedure_plan& plan) {
+  const bool is_read = plan.who == asker::person && plan.inv.value("-o") != "json";
+  return is_read ? std::make_unique<vm_showing>(plan) : nullptr;
+}
+
+invocation as_run_for(output to, invocation inv) {
+  if (to.json && !inv.has("-o")) inv.flags["-o"] = {"json"};
+  const bool is_watched = to.terminal && inv.value("-o") != "json";
+  if (is_watched && inv.spec->steps == make_move && !inv.has("--no-wait"))
+    inv.flags["--until-done"] = {""};
+  const bool refreshes = is_watched && inv.spec->steps == make_top && !inv.has("--once") &&
+                         top_wanted(inv).has_value();
+  if (!refreshes) return inv;
+  std::vector<std::string> words{"watch", std::string{inv.spec->group}, "top"};
+  for (const auto& [flag, values] : inv.flags) {
+    words.push_back(flag);
+    if (flag != stale.name) words.push_back(values.back());
+  }
+  return parse_command(words).value_or(std::move(inv));
+}
+
+}  // namespace blixard::repl

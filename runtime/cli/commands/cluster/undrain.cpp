@@ -1,0 +1,185 @@
+// `node undrain N --back`: tells the cluster, and follows the task that brings the VMs back.
+//
+//   who is restarted? ─► undrain ─► task show, ... ─► node show ─► [vm list: who is not back]
+//
+// The cluster does the work: whoever stops waiting stops nothing.
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/drains.hpp"
+#include "runtime/cli/commands/cluster/tasks.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+class vms_return final : public procedure {
+ public:
+  explicit vms_return(const procedure_plan& plan)
+      : node_(plan.inv.args[0]),
+        timeout_ms_(plan.timeout_ms),
+        command_(make_from_level(plan, drains_level)) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline(now, std::max(timeout_ms_, patience_ms));
+    pb::Query q;
+    q.mutable_cluster_plan()->set_back(parse_unsigned(node_).value_or(0));
+    return ask_briefly(q);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    switch (at_) {
+      case stage::forecast:
+        return tell(cold_moves_in(result_of(r)), now);
+      case stage::told:
+        return on_told(command_->on_reply(r, now, which - 1));
+      case stage::task:
+        return on_task(result_of(r), now);
+      case stage::node:
+        return on_node(result_of(r), now);
+      case stage::names:
+        return on_names(r, now);
+    }
+    return finish_with(result_of(r));
+  }
+
+  task::step on_timer(task_clock now) override {
+    if (!until_.passed(now)) return ask_for_task(task_);
+    return finish_with(make_error(errc::timeout, "timed out: " + said_, what_goes_on()));
+  }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    return task_ == 0 ? std::string{} : goes_on_as_task("the return of the VMs", task_);
+  }
+
+ private:
+  enum class stage : std::uint8_t { forecast, told, task, node, names };
+  static constexpr std::uint32_t patience_ms = 3'600'000;
+  static constexpr std::uint32_t failing_ms = 30'000;  // in which a restart may help
+
+  static task::step look_again() { return {.what = task::step::kind::wait, .wait_ms = 1'000}; }
+
+  task::step tell(std::string cold, task_clock now) {
+    at_ = stage::told;
+    auto out = command_->start(now);
+    out.note = std::move(cold);
+    return out;
+  }
+
+  task::step on_told(task::step step) {
+    if (step.what != task::step::kind::finish || !step.result->ok()) return step;
+    told_ = *step.result;
+    if (told_.answer->nodes().nodes().empty()) return step;
+    task_ = told_.answer->nodes().nodes(0).drain().index();
+    at_ = stage::task;
+    if (task_ != 0) return ask_for_task(task_);
+    step.note = "no VM that node " + node_ + " had before its last drain is elsewhere";
+    return step;
+  }
+
+  task::step on_task(const command_result& r, task_clock now) {
+    if (r.failure.code == errc::not_found) {
+      at_ = stage::node;
+      pb::Query q;
+      q.mutable_node_show()->set_id(told_.answer->nodes().nodes(0).id());
+      return ask_briefly(q);
+    }
+    if (!r.ok() || r.answer->tasks().items().empty()) return look_again();  // no leader, as a rule
+    const auto& seen = r.answer->tasks().items(0);
+    if (const auto lost = has_lost_a_vm(seen, now); !lost.empty())
+      return finish_with(make_error(errc::invalid_state, lost, what_goes_on()));
+    auto out = look_again();
+    if (auto text = waits_text(seen); text != said_) out.note = said_ = std::move(text);
+    return out;
+  }
+
+  /// The sentence about one that has come back, and fails again and again. Between two failures it
+  /// is starting, so it counts until it is not waited for any more.
+  std::string has_lost_a_vm(const pb::Task& seen, task_clock now) {
+    const auto& waits = seen.waits();
+    const auto name_in = [](const pb::Why& why) {
+      return why.names_size() < 2 ? std::string{} : shown_name(why.names(0), why.names(1));
+    };
+    if (std::ranges::none_of(waits, [&](const auto& why) { return name_in(why) == failing_; }))
+      failing_.clear();
+    for (int i = 0; i < std::min(waits.size(), seen.waiting_size()); ++i) {
+      const auto& why = waits[i].because();
+      if (why.code() != pb::Why::HAS_LEFT || why.n_size() < 2 || why.n(1) == 0) continue;
+      if (failing_.empty()) {
+        failing_ = name_in(waits[i]);
+        fails_for_good_ = deadline(now, failing_ms);
+      }
+      if (name_in(waits[i]) == failing_ && fails_for_good_.passed(now))
+        return printable(seen.waiting(i));
+    }
+    return {};
+  }
+
+  task::step on_node(command_result r, task_clock now) {
+    if (!r.ok() || r.answer->nodes().nodes().empty()) return finish_with(std::move(r));
+    told_ = std::move(r);
+    if (told_.answer->nodes().nodes(0).drained().empty()) return finish_with(told_);
+    at_ = stage::names;
+    return vms_.ask(now, timeout_ms_);
+  }
+
+  task::step on_names(const reply& r, task_clock now) {
+    const bool done = vms_.take(r);
+    if (!vms_.page().ok()) return finish_with(vms_.page());
+    const auto& ids = told_.answer->nodes().nodes(0).drained();
+    for (const auto& vm : vms_.page().answer->vms().vms())
+      if (std::binary_search(ids.begin(), ids.end(), vm.id())) away_.add(shown_name(vm.spec()));
+    if (!done) return vms_.ask(now, timeout_ms_);
+    return finish_with(
+        make_error(errc::invalid_state, "not back on node " + node_ + ": " + away_.text(),
+                   "`vm move NAME --to " + node_ + "` moves one, or says why it cannot"));
+  }
+
+  const std::string node_;
+  const std::uint32_t timeout_ms_;
+  const std::unique_ptr<procedure> command_;
+  stage at_ = stage::forecast;
+  deadline until_;
+  std::uint64_t task_ = 0;
+  command_result told_;
+  std::string said_;
+  std::string failing_;  // the first VM that has failed there
+  deadline fails_for_good_;
+  pages vms_{std::vector<std::string>{"vm", "list"}};
+  some_names away_;
+};
+
+}  // namespace
+
+task::step ask_briefly(const pb::Query& query) {
+  request_context c;
+  c.timeout_ms = 5'000;
+  return send_one(build::make_request(frame_kind::query, query, c));
+}
+
+task::step ask_for_task(std::uint64_t id) {
+  pb::Query q;
+  q.set_task_show(id);
+  return ask_briefly(q);
+}
+
+std::string waits_text(const pb::Task& task) {
+  std::string out;
+  for (const auto& one : task.waiting()) out += (out.empty() ? "" : "; ") + printable(one);
+  return task.more_waits() == 0 ? out
+                                : out + "; and " + std::to_string(task.more_waits()) + " more";
+}
+
+std::unique_ptr<procedure> make_undrain(const procedure_plan& plan) {
+  if (!plan.inv.has("--back")) return nullptr;
+  if (plan.who != asker::person) return make_from_level(plan, drains_level);
+  return std::make_unique<vms_return>(plan);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,93 @@
+// `cluster backup FILE`: a file that a node makes piece by piece, kept on this side.
+//
+// It holds the whole state of one moment, with a checksum over every byte and a version
+// (runtime/consensus/storage/README.md, "Snapshot file"). It is FILE.tmp until all of it is there
+// and durable.
+
+#include <filesystem>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+class backup final : public procedure {
+ public:
+  explicit backup(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        path_(expand_home(plan.inv.args[0], home_directory())),
+        file_(path_) {}
+
+  task::step start(task_clock now) override {
+    // What cannot be written costs the node nothing.
+    std::error_code unknown;
+    const auto there = std::filesystem::status(path_, unknown);
+    if (exists(there) && !is_regular_file(there))
+      return finish_with(make_error(
+          errc::invalid_argument,
+          inv_.args[0] + (is_directory(there) ? " is a folder" : " is not a regular file"),
+          "a backup is one file"));
+    if (auto begun = file_.begin(); !begun) return finish_with(begun.error());
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.timeout_ms = timeout_ms_;
+    auto first = inv_.spec->build(inv_, c);
+    return send_one(std::move(first));
+  }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    if (!got.ok()) {
+      if (got.failure.code == errc::unsupported)
+        got.failure.hint =
+            "an older release answered: ask an updated node, with an updated leader (cluster "
+            "transfer N)";
+      return finish_with(std::move(got));
+    }
+    const auto& piece = got.answer->backup();
+    if (piece.offset() != bytes_ || piece.data().empty())
+      return finish_with(make_error(errc::unsupported, "a piece of the backup is missing"));
+    if (auto added = file_.write(bytes_, piece.data()); !added) return finish_with(added.error());
+    bytes_ += piece.data().size();
+    if (!piece.last()) return send_one(next(piece.id(), got.node));
+    if (auto placed = file_.end().and_then([&] { return file_.place(); }); !placed)
+      return finish_with(placed.error());
+    auto told = std::make_shared<pb::Answer>();
+    told->mutable_backup()->set_offset(bytes_);
+    got.answer = std::move(told);
+    return finish_with(std::move(got));
+  }
+
+ private:
+  /// Each piece has the whole time.
+  [[nodiscard]] request next(std::uint64_t id, node_id from) const {
+    pb::Query query;
+    query.mutable_backup()->set_id(id);
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    auto r = build::make_request(frame_kind::local, query, c);
+    r.target = from;
+    return r;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const std::string path_;
+  new_file file_;
+  std::uint64_t bytes_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> make_backup(const procedure_plan& plan) {
+  return std::make_unique<backup>(plan);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,234 @@
+#include "runtime/cli/commands/data/backup_archive.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "runtime/backups/archive/qcow2_file.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::size_t tar_block = 512;
+constexpr std::size_t tar_extra_max_bytes = 16 * tar_block;
+/// What archive_reader::member() says in the place of a size.
+constexpr std::uint64_t no_more_members = UINT64_MAX;
+
+struct tar_field {
+  std::size_t at;
+  std::size_t bytes;
+};
+constexpr tar_field tar_name{0, 100};
+constexpr tar_field tar_mode{100, 8};
+constexpr tar_field tar_owner{108, 8};
+constexpr tar_field tar_group{116, 8};
+constexpr tar_field tar_size{124, 12};
+constexpr tar_field tar_time{136, 12};
+constexpr tar_field tar_sum{148, 8};
+constexpr std::size_t tar_type_at = 156;
+constexpr std::size_t tar_magic_at = 257;
+
+std::uint64_t in_blocks(std::uint64_t bytes) {
+  return (bytes + tar_block - 1) / tar_block * tar_block;
+}
+
+/// Octal; what is too large for that in binary, behind a mark.
+void put_tar_number(std::string& head, tar_field field, std::uint64_t value) {
+  const bool is_octal = value >> (3 * (field.bytes - 1)) == 0;
+  if (!is_octal) head[field.at] = '\x80';
+  for (std::size_t i = field.bytes - 1; i > 0; --i, value >>= is_octal ? 3U : 8U)
+    if (is_octal)
+      head[field.at + i - 1] = static_cast<char>('0' + (value & 7U));
+    else
+      head[field.at + i] = static_cast<char>(value);
+}
+
+std::uint64_t tar_number(std::string_view head, tar_field field) {
+  const auto text = head.substr(field.at, field.bytes);
+  std::uint64_t value = 0;
+  if (text.front() == '\x80') {
+    for (const char c : text.substr(1)) value = value << 8U | static_cast<unsigned char>(c);
+  } else if (const auto first = text.find_first_not_of(' '); first != std::string_view::npos) {
+    std::from_chars(text.data() + first, text.data() + text.size(), value, 8);
+  }
+  return value;
+}
+
+std::uint64_t sum_of_head(std::string head) {
+  head.replace(tar_sum.at, tar_sum.bytes, tar_sum.bytes, ' ');
+  std::uint64_t sum = 0;
+  for (const char c : head) sum += static_cast<unsigned char>(c);
+  return sum;
+}
+
+std::string head_of_type(char type, std::string_view name, std::uint64_t bytes,
+                         std::int64_t time_ms) {
+  std::string head(tar_block, '\0');
+  name.copy(head.data(), tar_name.bytes);
+  put_tar_number(head, tar_mode, 0600);  // a password's hash may be in it
+  put_tar_number(head, tar_owner, 0);
+  put_tar_number(head, tar_group, 0);
+  put_tar_number(head, tar_size, bytes);
+  put_tar_number(head, tar_time, static_cast<std::uint64_t>(time_ms / 1000));
+  head[tar_type_at] = type;
+  constexpr std::string_view magic = "ustar  ";
+  magic.copy(head.data() + tar_magic_at, magic.size());
+  put_tar_number(head, tar_sum, sum_of_head(head));
+  return head;
+}
+
+std::string filled_up(std::string_view text) {
+  std::string out{text};
+  out.resize(in_blocks(out.size()));
+  return out;
+}
+
+/// POSIX has no other way to say 8 GiB or more.
+std::optional<std::uint64_t> size_in_extra(std::string_view records) {
+  constexpr std::string_view key = " size=";
+  const auto at = records.find(key);
+  if (at == std::string_view::npos) return std::nullopt;
+  std::uint64_t value = 0;
+  std::from_chars(records.data() + at + key.size(), records.data() + records.size(), value);
+  return value;
+}
+
+tl::unexpected<error> bad_archive(const std::string& why, errc code = errc::invalid_argument) {
+  return build::refuse(why,
+                       "it takes what GET /v1/backup/create gives, or a tar archive of FILE.json, "
+                       "FILE and the attached disks, in the order of FILE.json",
+                       code);
+}
+
+std::string disk_in_words(const manifest::file& f) {
+  return f.disk.empty() ? "the VM's own disk" : "disk '" + f.disk + "'";
+}
+
+}  // namespace
+
+std::string tar_head(std::string_view name, std::uint64_t bytes, std::int64_t time_ms) {
+  auto own = head_of_type('0', name, bytes, time_ms);
+  if (name.size() <= tar_name.bytes) return own;
+  const auto whole = std::string{name} + '\0';
+  return head_of_type('L', "././@LongLink", whole.size(), 0) + filled_up(whole) + own;
+}
+
+std::string tar_member(std::string_view name, std::string_view text, std::int64_t time_ms) {
+  return tar_head(name, text.size(), time_ms) + filled_up(text);
+}
+
+std::string tar_end() { return std::string(2 * tar_block, '\0'); }
+
+// ---------------------------------------------------------------- reading
+
+archive_reader::read<std::string> archive_reader::take(std::size_t bytes) {
+  if (bytes > from_.unread()) return bad_archive("the body is no whole tar archive");
+  return from_.take(bytes);
+}
+
+/// What is left of the file that is being read, or else of the next one.
+archive_reader::read<std::uint64_t> archive_reader::member() {
+  while (!left_) {
+    const auto got = take(extra_.value_or(tar_block));
+    if (!got) return tl::unexpected(got.error());
+    if (!*got) return std::nullopt;
+    const auto& bytes = **got;
+    if (std::exchange(extra_, std::nullopt)) {
+      if (const auto size = size_in_extra(bytes)) larger_ = size;
+    } else if (bytes.find_first_not_of('\0') == std::string::npos) {
+      left_ = no_more_members;
+    } else if (tar_number(bytes, tar_sum) != sum_of_head(bytes)) {
+      return bad_archive("the body is no tar archive, or it is damaged");
+    } else if (const auto size = tar_number(bytes, tar_size);
+               bytes[tar_type_at] == '0' || bytes[tar_type_at] == '\0') {
+      left_ = std::min(std::exchange(larger_, std::nullopt).value_or(size), no_more_members - 1);
+      extra_heads_ = 0;
+    } else if (size > tar_extra_max_bytes || ++extra_heads_ > extra_heads_max) {
+      return bad_archive("the archive has something else than plain files");
+    } else {
+      extra_ = in_blocks(size);
+    }
+  }
+  return left_;
+}
+
+archive_reader::read<manifest> archive_reader::manifest_member() {
+  if (*left_ > manifest_max_bytes)
+    return bad_archive("the archive has no manifest where one belongs");
+  const auto got = take(in_blocks(*left_));
+  if (!got) return tl::unexpected(got.error());
+  if (!*got) return std::nullopt;
+  auto parsed = parse_manifest(std::string_view{**got}.substr(0, *left_), {});
+  left_.reset();
+  if (!parsed) return bad_archive("the archive has no manifest where one belongs");
+  return std::move(*parsed);
+}
+
+archive_reader::read<manifest> archive_reader::begin() {
+  const auto size = member();
+  if (!size) return tl::unexpected(size.error());
+  if (!*size) return std::nullopt;
+  auto got = manifest_member();
+  if (!got || !*got) return got;
+  about_ = std::move(**got);
+  auto left = from_.unread();
+  for (auto& f : about_.files) {
+    f.path = disk_in_words(f);
+    if (f.bytes == 0)
+      return build::refuse("the manifest is of an early release, and does not say the files' sizes",
+                           "`blixard backup restore FILE` takes it");
+    if (f.bytes > left) return bad_archive("the archive ends before " + f.path + " does");
+    left -= f.bytes;
+  }
+  return about_;
+}
+
+archive_reader::read<std::string> archive_reader::piece_of_disk(std::size_t most) {
+  const auto& file = about_.files.at(disk_);
+  const bool is_new = !left_;
+  const auto left = member();
+  if (!left) return tl::unexpected(left.error());
+  if (!*left) return std::nullopt;
+  const auto another = [&] {
+    return bad_archive("the next file of the archive is not " + file.path + " of this backup",
+                       errc::conflict);
+  };
+  if (is_new && *left_ != file.bytes) return another();
+  const auto bytes = std::min<std::uint64_t>(most, *left_);
+  const auto filler = bytes == *left_ ? in_blocks(file.bytes) - file.bytes : 0;
+  auto got = take(bytes + filler);
+  if (!got || !*got) return got;
+  (*got)->resize(bytes);
+  if (*left_ == file.bytes) {
+    const auto head = qcow2_head_of(std::string_view{**got}.substr(0, qcow2_head::bytes));
+    if (!head || head->id != file.id || head->disk_bytes != file.disk_bytes) return another();
+  }
+  *left_ -= bytes;
+  if (*left_ != 0) return got;
+  left_.reset();
+  ++disk_;
+  return got;
+}
+
+archive_reader::read<std::string> archive_reader::next(std::size_t most) {
+  if (!last_) {
+    auto piece = piece_of_disk(most);
+    if (!piece || !*piece || disk_ < about_.files.size()) return piece;
+    last_ = std::move(*piece);
+  }
+  const auto size = member();
+  if (!size) return tl::unexpected(size.error());
+  if (!*size) return std::nullopt;
+  if (**size == no_more_members) return std::move(last_);
+  const auto again = manifest_member();
+  if (!again) return tl::unexpected(again.error());
+  if (!*again) return std::nullopt;
+  const auto& files = (*again)->files;
+  if (!std::ranges::equal(files, about_.files, {}, &manifest::file::id, &manifest::file::id))
+    return bad_archive("the two manifests of the archive are of different backups", errc::conflict);
+  for (std::size_t i = 0; i < files.size(); ++i) about_.files[i].sha256 = files[i].sha256;
+  return std::move(last_);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,155 @@
+// `backup restore --vm` and `backup test`: a node does all of it (runtime/images/job_restore.cpp),
+// and goes on without this side. Here it is only started and waited for.
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/restores.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/vm_backup.hpp"
+#include "runtime/cli/core/build.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t fetch_level = 2;
+
+tl::expected<pb::TestWishes, error> test_wishes_of(const invocation& i) {
+  const auto seconds = build::number_flag(i, "--within", {1, test_limits::seconds}, 0);
+  if (!seconds) return tl::unexpected(seconds.error());
+  pb::TestWishes out;
+  out.set_seconds(static_cast<std::uint32_t>(*seconds));
+  out.set_expect(i.value("--expect").value_or(""));
+  if (i.has("--expect") && (out.expect().empty() || !is_in_bounds(out)))
+    return build::refuse("--expect: the text has 1 to " +
+                         std::to_string(test_limits::expect_bytes) + " bytes");
+  return out;
+}
+
+tl::expected<pb::BackupFetch, error> fetch_of(const invocation& i) {
+  const bool is_test = i.spec->verb == "test";
+  pb::BackupFetch out;
+  out.set_tenant(build::tenant_of(i));
+  out.set_vm(is_test ? i.args[0] : i.value("--vm").value_or(""));
+  for (const auto& name : {out.vm(), out.tenant()})
+    if (!is_dns_label(name))
+      return build::refuse(build::quoted(name) + " is not a name", label_hint(name));
+  out.set_taken(i.value("--taken").value_or(""));
+  const auto wished = is_test
+                          ? test_wishes_of(i).map([&](const auto& as) { *out.mutable_test() = as; })
+                          : wishes_of(i).map([&](const auto& as) { *out.mutable_restore() = as; });
+  if (!wished) return tl::unexpected(wished.error());
+  if (!i.has("--from") && !i.has("--secrets")) return out;
+  return target_of(i, "--from").map([&](const pb::BackupTarget& from) {
+    *out.mutable_from() = from;
+    return out;
+  });
+}
+
+class backup_fetch final : public procedure {
+ public:
+  explicit backup_fetch(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        job_(inv_.spec->verb == "test" ? "test of the backup of " + inv_.args[0]
+                                       : "restore of " + inv_.value("--vm").value_or(""),
+             timeout_ms_) {}
+
+  task::step start(task_clock /*now*/) override {
+    auto wanted = fetch_of(inv_);
+    if (!wanted) return finish_with(wanted.error());
+    wanted_ = std::move(*wanted);
+    return send_one(build::local_status(timeout_ms_));
+  }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    switch (doing_) {
+      case work::level:
+        return take_level(result_of(r));
+      case work::job:
+        if (auto next = job_.on_reply(r)) return std::move(*next);
+        return take_job();
+      case work::vm:
+        break;
+    }
+    return finish_with(result_of(r));
+  }
+
+  task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
+  std::vector<request> last_words() override { return job_.last_words(); }
+  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+
+ private:
+  enum class work : std::uint8_t { level, job, vm };
+
+  /// An older node would take it for an image without a file.
+  task::step take_level(command_result got) {
+    if (!got.ok()) return finish_with(std::move(got));
+    if (got.answer->status().level() < fetch_level) return finish_with(members_are_older());
+    doing_ = work::job;
+    pb::JobStart what;
+    *what.mutable_restore() = wanted_;
+    what.set_lasts(true);
+    return job_.start(std::move(what), {});
+  }
+
+  task::step take_job() {
+    if (!job_.end().ok() || wanted_.has_test()) return finish_with(job_.end());
+    doing_ = work::vm;
+    const auto& fetched = job_.end().answer->job().fetched();
+    pb::Query q;
+    q.mutable_vm_show()->set_tenant(wanted_.tenant());
+    q.mutable_vm_show()->set_name(fetched.vm());
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    auto next = send_one(build::make_request(frame_kind::query, q, c));
+    next.note = "the backup was taken " + format_utc(fetched.taken_ms()) +
+                (fetched.note().empty() ? "" : "; " + fetched.note());
+    return next;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  pb::BackupFetch wanted_;
+  work doing_ = work::level;
+  node_job job_;
+};
+
+std::string test_job_text(const pb::Job& job) {
+  const auto& fetched = job.fetched();
+  return fetched.vm() + ": the backup of " + format_utc(fetched.taken_ms()) +
+         " has passed its test after " + std::to_string(fetched.test().seconds()) +
+         " s: " + fetched.test().reason() + (fetched.note().empty() ? "" : "; " + fetched.note()) +
+         "\n";
+}
+
+json test_job_json(const pb::Job& job) {
+  const auto& fetched = job.fetched();
+  return {{"vm", fetched.vm()},
+          {"taken_ms", fetched.taken_ms()},
+          {"seconds", fetched.test().seconds()},
+          {"reason", fetched.test().reason()},
+          {"note", fetched.note()}};
+}
+
+}  // namespace
+
+build::result build::fetch_backup(const invocation& i, const request_context& c) {
+  return fetch_of(i).map([&](const pb::BackupFetch& wanted) {
+    pb::Query q;
+    *q.mutable_job_start()->mutable_restore() = wanted;
+    return make_request(frame_kind::local, q, c);
+  });
+}
+
+std::unique_ptr<procedure> make_backup_fetch(const procedure_plan& plan) {
+  return within_time_limit(plan, std::make_unique<backup_fetch>(plan));
+}
+
+view test_view() {
+  return plain_view<&pb::Answer::job, test_job_text, test_job_json>(pb::Answer::kJobFieldNumber);
+}
+
+}  // namespace blixard::repl

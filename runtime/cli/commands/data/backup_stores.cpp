@@ -1,0 +1,329 @@
+// Backups that policies put on a target: `backup list`, `backup run`, `backup delete`.
+//
+//   list, delete   a node looks at the target itself (target_request.hpp)
+//   run            PolicyRun ─► `vm show`, until each policy of the VM has ended a run since
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <utility>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/target_request.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::uint32_t look_again_ms = 200;
+constexpr int unanswered_max = 30;
+constexpr std::string_view a_date = "2026-12-26";
+
+constexpr std::array any_vm_arg{arg_spec{.name = "VM", .kind = completes::vm, .optional = true}};
+constexpr std::array one_vm_arg{arg_spec{.name = "VM", .kind = completes::vm}};
+constexpr std::array backup_list_flags{from_flag, secrets_flag,
+                                       flag_spec{.name = "--tenant",
+                                                 .value = "T",
+                                                 .help = "the tenant [default; without a VM: all]",
+                                                 .kind = completes::name}};
+constexpr std::array run_flags{flag_spec{.name = "--policy",
+                                         .value = "NAME",
+                                         .help = "only by this policy [each one that backs it up]",
+                                         .kind = completes::listed,
+                                         .choices = "policy"},
+                               tenant, time_limit};
+constexpr std::array backup_delete_flags{
+    flag_spec{.name = "--taken",
+              .value = "TIME",
+              .help = "those of this date or time (UTC), as `backup list` shows it"},
+    flag_spec{.name = "--all", .help = "all of them"},
+    from_flag,
+    secrets_flag,
+    tenant,
+    yes};
+
+// ---------------------------------------------------------------- list, delete
+
+/// Without its target, whose secrets can be read only once.
+tl::expected<pb::StoreErrand, error> errand_of(const invocation& i) {
+  if (!i.args.empty())
+    if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::StoreErrand out;
+  if (i.spec->verb == "list") {
+    out.mutable_list()->set_tenant(i.value("--tenant").value_or(""));
+    out.mutable_list()->set_vm(std::string{i.arg(0)});
+    return out;
+  }
+  const auto taken = i.value("--taken");
+  if (taken.has_value() == i.has("--all"))
+    return refuse("say which backups are to go: --taken TIME, or --all",
+                  "see `" + command_about("backup list", tenant_of(i), i.args[0]) + "`");
+  if (taken && taken->size() < a_date.size())
+    return refuse("--taken: " + build::quoted(*taken) + " is not a whole date",
+                  "such as 2026-12-26 or 2026-12-26T02:00:07");
+  auto& removal = *out.mutable_remove();
+  removal.set_tenant(tenant_of(i));
+  removal.set_vm(i.args[0]);
+  removal.set_taken(taken.value_or(""));
+  removal.set_all(!taken);
+  return out;
+}
+
+result errand_request(const invocation& i, const request_context& c) {
+  return errand_of(i).map([&](const pb::StoreErrand& errand) {
+    pb::Query q;
+    *q.mutable_store_errand() = errand;
+    return make_request(frame_kind::local, q, c);
+  });
+}
+
+class on_target final : public procedure {
+ public:
+  explicit on_target(const procedure_plan& plan)
+      : inv_(plan.inv), who_(plan.who), errand_(plan.timeout_ms) {}
+
+  task::step start(task_clock /*now*/) override {
+    auto what = errand_of(inv_);
+    if (!what) return finish_with(what.error());
+    const auto target = target_of(inv_, from_flag.name);
+    if (!target) return finish_with(target.error());
+    what_ = std::move(*what);
+    if (!target->url().empty()) *what_.mutable_target() = *target;
+    if (!what_.has_remove() || who_ != asker::person || inv_.has("--yes"))
+      return errand_.start(what_);
+    const auto& removal = what_.remove();
+    return {.what = task::step::kind::ask,
+            .question = "Delete " + std::string{removal.all() ? "all" : "the"} + " backups of " +
+                        shown_name(removal.tenant(), removal.vm()) +
+                        (removal.all() ? "" : " taken " + printable(removal.taken())) +
+                        " for good?"};
+  }
+
+  task::step on_choice(bool agreed, task_clock /*now*/) override {
+    return agreed ? errand_.start(what_)
+                  : finish_with(make_error(errc::cancelled, "nothing was done"));
+  }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    auto next = errand_.on_reply(r);
+    return next ? std::move(*next) : finish_with(errand_.end());
+  }
+
+  task::step on_timer(task_clock /*now*/) override { return errand_.on_timer(); }
+
+ private:
+  const invocation inv_;
+  const asker who_;
+  pb::StoreErrand what_;
+  store_errand errand_;
+};
+
+std::unique_ptr<procedure> make_on_target(const procedure_plan& plan) {
+  return std::make_unique<on_target>(plan);
+}
+
+// ---------------------------------------------------------------- run
+
+result run_request(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& run = *command.mutable_policy_run();
+  run.set_name(i.value("--policy").value_or(""));
+  run.set_tenant(tenant_of(i));
+  run.set_vm(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+bool is_meant(const pb::Cover& cover, const invocation* i) {
+  return cover.action() == pb::Policy::BACKUP &&
+         (i == nullptr || i->value("--policy").value_or(cover.policy()) == cover.policy());
+}
+
+class run_now final : public procedure {
+ public:
+  explicit run_now(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock now) override {
+    return send_one(run_request(
+        inv_,
+        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    const bool may_pass = is_passing(got) || got.failure.code == errc::no_leader ||
+                          got.failure.code == errc::leadership_lost;
+    if (which != 0 && may_pass && ++unanswered_ <= unanswered_max) return wait({});
+    if (!got.ok()) return finish_with(std::move(got));
+    unanswered_ = 0;
+    if (which != 0) return look_at(std::move(got));
+    asked_ = got.index.value();
+    return on_timer(now);
+  }
+
+  task::step on_timer(task_clock /*now*/) override {
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    return send_one(vm_show(inv_, c));
+  }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    return asked_ == 0 ? std::string{} : "the backup goes on: see `task list`";
+  }
+
+ private:
+  static task::step wait(std::string progress) {
+    return {
+        .what = task::step::kind::wait, .wait_ms = look_again_ms, .progress = std::move(progress)};
+  }
+
+  task::step look_at(command_result got) const {
+    const auto subject = "backup of " + shown_name(tenant_of(inv_), inv_.args[0]);
+    const auto show = "see `" + command_about("vm show", tenant_of(inv_), inv_.args[0]) + "`";
+    const pb::Cover* failed = nullptr;
+    bool has_any = false;
+    for (const auto& cover : got.answer->vm().policies()) {
+      if (!is_meant(cover, &inv_)) continue;
+      has_any = true;
+      if (cover.ended_id() <= asked_ || cover.asked() == asked_)  // again, if its node was lost
+        return wait(subject + ": " +
+                    (cover.has_running() ? "running"
+                     : cover.has_waits() ? printable(cover.trouble())
+                                         : "waiting for its turn"));
+      if (cover.good_id() <= asked_) failed = &cover;
+    }
+    if (!has_any)
+      return finish_with(make_error(errc::invalid_state, "no policy backs the VM up any more",
+                                    "see `policy list`"));
+    if (failed != nullptr)
+      return finish_with(make_error(errc::invalid_state,
+                                    "the " + subject + " failed: " + failed->trouble(), show));
+    return finish_with(std::move(got));
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+  std::uint64_t asked_ = 0;  // log index of the command
+  int unanswered_ = 0;
+};
+
+// ---------------------------------------------------------------- answers
+
+std::string place_of(const pb::BackupStore& s) { return s.url() + "/" + s.path(); }
+
+std::string cluster_of(const pb::BackupStore& s) {
+  return s.is_ours() ? "this" : hex_digits(s.cluster());
+}
+
+std::string stores_text(const pb::StoreReport& report) {
+  text_table table({"VM", "CLUSTER", "SINCE", "STORE"});
+  for (const auto& s : report.stores())
+    table.add({s.vm().empty() ? "(state)" : printable(shown_name(s.tenant(), s.vm())),
+               cluster_of(s), format_utc(s.since_ms()), printable(place_of(s))});
+  return table.str();
+}
+
+std::string backups_text(const pb::StoreReport& report) {
+  text_table table({"TAKEN", "STATE", ">SIZE", "POLICY", "CLUSTER", "STORE"});
+  for (const auto& b : report.backups())
+    table.add({format_utc(b.taken_ms()), b.good() ? "good" : "unchecked", format_size(b.bytes()),
+               dash_if(b.policy().empty(), printable(b.policy())), cluster_of(b.store()),
+               printable(place_of(b.store()))});
+  return table.str();
+}
+
+std::string store_report_text(const command_result& r, const invocation& inv,
+                              std::size_t /*columns*/) {
+  const auto& report = r.answer->store_report();
+  std::string out;
+  if (inv.spec->verb == "delete")
+    for (const auto& b : report.backups())
+      out += "deleted the backup of " + format_utc(b.taken_ms()) + "\n";
+  else if (!report.backups().empty())
+    out = backups_text(report);
+  else
+    out = report.stores().empty() ? "there are no backups\n" : stores_text(report);
+  for (const auto& note : report.notes()) out += printable(note) + "\n";
+  return out;
+}
+
+json store_json(const pb::BackupStore& s) {
+  return {{"vm", s.vm()},
+          {"tenant", s.tenant()},
+          {"target", s.url()},
+          {"path", s.path()},
+          {"cluster_id", hex_digits(s.cluster())},
+          {"ours", s.is_ours()},
+          {"since_ms", s.since_ms()}};
+}
+
+json stored_json(const pb::StoredBackup& b) {
+  return {{"taken_ms", b.taken_ms()},      {"good", b.good()},     {"bytes", b.bytes()},
+          {"frozen", b.frozen()},          {"policy", b.policy()}, {"id", b.id()},
+          {"store", store_json(b.store())}};
+}
+
+json store_report_json(const command_result& r, const invocation* /*inv*/) {
+  const auto& report = r.answer->store_report();
+  auto out = list_json("stores", report.stores(), store_json);
+  out.update(list_json("backups", report.backups(), stored_json));
+  out["notes"] = std::vector(report.notes().begin(), report.notes().end());
+  return out;
+}
+
+std::string runs_text(const command_result& r, const invocation& inv, std::size_t /*columns*/) {
+  std::string out;
+  for (const auto& c : r.answer->vm().policies()) {
+    if (!is_meant(c, &inv)) continue;
+    out += "backup of " + format_utc(c.good_ms()) + " is good: " + format_size(c.bytes()) + ", " +
+           format_size(c.added_bytes()) + " of it new, in " + printable(c.url() + "/" + c.store()) +
+           "\n";
+    if (!c.warning().empty()) out += printable(c.warning()) + "\n";
+  }
+  return out;
+}
+
+json runs_json(const command_result& r, const invocation* inv) {
+  json runs = json::array();
+  for (const auto& c : r.answer->vm().policies())
+    if (is_meant(c, inv))
+      runs.push_back({{"policy", c.policy()},
+                      {"taken_ms", c.good_ms()},
+                      {"bytes", c.bytes()},
+                      {"added_bytes", c.added_bytes()},
+                      {"target", c.url()},
+                      {"path", c.store()},
+                      {"warning", c.warning()}});
+  return {{"runs", std::move(runs)}};
+}
+
+}  // namespace
+
+const noun& backup_store_noun() {
+  static const noun all{
+      .commands = {{"backup", "list", any_vm_arg, backup_list_flags,
+                    "list the VMs that have backups on a target, or the backups of one",
+                    "backup list web", action::request, errand_request, make_on_target},
+                   {"backup", "run", one_vm_arg, run_flags, "back up a VM now, as its policy does",
+                    "backup run web", action::request, run_request,
+                    [](const procedure_plan& plan) -> std::unique_ptr<procedure> {
+                      return within_time_limit(plan, std::make_unique<run_now>(plan));
+                    }},
+                   {"backup", "delete", one_vm_arg, backup_delete_flags,
+                    "delete backups of a VM from their target",
+                    "backup delete web --taken 2026-12-26", action::request, errand_request,
+                    make_on_target}},
+      .views = {{pb::Answer::kStoreReportFieldNumber, store_report_text, store_report_json},
+                {pb::Answer::kVmFieldNumber, runs_text, runs_json}}};
+  return all;
+}
+
+}  // namespace blixard::repl

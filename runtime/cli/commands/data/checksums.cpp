@@ -1,0 +1,94 @@
+#include "runtime/cli/commands/data/checksums.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#include "runtime/base/text/hex.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::size_t sha256_digits = 64;
+constexpr std::size_t sha512_digits = 128;
+
+bool is_hex(char c) {
+  return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
+}
+
+/// The longest run of digits in a line, and what stands around it.
+struct sum_line {
+  std::string_view digits;
+  std::string_view before;
+  std::string_view behind;
+};
+
+sum_line read_line(std::string_view line) {
+  sum_line out;
+  for (std::size_t at = 0; at < line.size();) {
+    std::size_t end = at;
+    while (end < line.size() && is_hex(line[end])) ++end;
+    if (end - at > out.digits.size())
+      out = {line.substr(at, end - at), line.substr(0, at), line.substr(end)};
+    at = end + 1;
+  }
+  return out;
+}
+
+/// Whether that file is named there: behind a folder, in brackets, marked as binary.
+bool names_file(std::string_view text, std::string_view name) {
+  for (auto at = text.find(name); at != std::string_view::npos; at = text.find(name, at + 1)) {
+    constexpr std::string_view before = " \t*(/\\\"";
+    constexpr std::string_view behind = " \t)\"";
+    const auto end = at + name.size();
+    if ((at == 0 || before.find(text[at - 1]) != std::string_view::npos) &&
+        (end == text.size() || behind.find(text[end]) != std::string_view::npos))
+      return true;
+  }
+  return false;
+}
+
+bool is_sum(std::string_view digits) {
+  return digits.size() == sha256_digits || digits.size() == sha512_digits;
+}
+
+/// Of another length they are another algorithm's, or not whole.
+tl::unexpected<error> no_sum(std::size_t digits) {
+  constexpr std::size_t md5_digits = 32;
+  constexpr std::size_t sha1_digits = 40;
+  const char* const hint = "`sha256sum FILE` and `sha512sum FILE` print them";
+  if (digits == md5_digits || digits == sha1_digits)
+    return build::refuse(std::string{"is an "} + (digits == md5_digits ? "MD5" : "SHA-1") +
+                             " sum, which is not secure: a sha256 or sha512 is needed",
+                         hint);
+  return build::refuse("has no sha256 (64 hexadecimal digits) or sha512 (128)", hint);
+}
+
+}  // namespace
+
+tl::expected<std::string, error> sum_in(std::string_view text, std::string_view name) {
+  std::vector<sum_line> sums;
+  std::size_t longest = 0;
+  while (!text.empty()) {
+    auto line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    if (line.ends_with('\r')) line.remove_suffix(1);
+    const auto found = read_line(line);
+    longest = std::max(longest, found.digits.size());
+    if (is_sum(found.digits)) sums.push_back(found);
+  }
+  if (sums.empty()) return no_sum(longest);
+  // The longer one where a file has both.
+  const sum_line* best = nullptr;
+  for (const auto& sum : sums)
+    if (!name.empty() && (names_file(sum.before, name) || names_file(sum.behind, name)) &&
+        (best == nullptr || sum.digits.size() > best->digits.size()))
+      best = &sum;
+  if (best == nullptr && sums.size() == 1) best = &sums.front();
+  if (best != nullptr) return bytes_of_hex(best->digits);
+  return build::refuse("has " + std::to_string(sums.size()) + " sums, and none for " +
+                           (name.empty() ? "this image" : std::string{name}),
+                       "write only the digits, or a line of that file");
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,267 @@
+// Disks, whoever has them, and what nodes have set aside: grammar, requests, answers.
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array disk_arg{arg_spec{.name = "DISK", .kind = completes::name}};
+constexpr std::array attach_args{arg_spec{.name = "DISK", .kind = completes::name},
+                                 arg_spec{.name = "VM", .kind = completes::vm}};
+constexpr flag_spec size{.name = "--size", .value = "SIZE", .help = "its size, such as 50G"};
+constexpr std::array set_disk_flags{size, device_flag::iops, device_flag::bandwidth, tenant};
+constexpr std::array create_disk_flags{
+    size,
+    flag_spec{.name = "--copies",
+              .value = "N",
+              .help = "how many nodes have a copy, 1 to 3 [as the other disks of its VM]"},
+    tenant};
+constexpr std::array tenant_flags{tenant};
+constexpr std::array show_flags{tenant, stale, wide};
+constexpr std::array disk_list_flags{
+    flag_spec{
+        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
+    flag_spec{.name = "--limit", .value = "N", .help = "at most N [100000]"}, after, wide};
+constexpr std::array disk_delete_flags{
+    flag_spec{.name = "--node",
+              .value = "NODE",
+              .help = "delete set-aside files only on this node [on all]",
+              .kind = completes::node},
+    tenant};
+
+/// As people copy it, with its dashes or without.
+std::string id_of(std::string_view text) {
+  std::string digits{text};
+  std::erase(digits, '-');
+  for (const std::size_t at : {8U, 13U, 18U, 23U})
+    if (digits.size() > at) digits.insert(at, "-");
+  return uuid_of(digits);
+}
+
+template <class Part>
+checked name_disk(const invocation& i, Part& part) {
+  if (!is_dns_label(i.arg(0)))
+    return refuse(quoted(i.arg(0)) + " is not the name of a disk", label_hint(i.arg(0)));
+  if (!is_dns_label(tenant_of(i)))
+    return refuse("--tenant: " + build::quoted(tenant_of(i)) + " is not a name",
+                  label_hint(tenant_of(i)));
+  part.set_tenant(tenant_of(i));
+  part.set_name(i.args[0]);
+  return {};
+}
+
+/// `disk create` and `disk set`.
+template <auto Part>
+result disk_sized(const invocation& i, const request_context& c) {
+  pb::Command command;
+  auto& part = *(command.*Part)();
+  if (auto ok = name_disk(i, part); !ok) return tl::unexpected(ok.error());
+  const auto bytes = size_flag(i, "--size");
+  if (!bytes) return tl::unexpected(bytes.error());
+  if (*bytes == 0) return refuse("--size is missing", "such as --size 50G");
+  part.set_bytes(*bytes);
+  if constexpr (requires { part.set_copies(0); }) {
+    const auto copies = number_flag(i, "--copies", {1, 3}, 0);
+    if (!copies) return tl::unexpected(copies.error());
+    part.set_copies(static_cast<std::uint32_t>(*copies));
+  }
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_set(const invocation& i, const request_context& c) {
+  if (!i.has("--iops") && !i.has("--bandwidth"))
+    return disk_sized<&pb::Command::mutable_disk_set>(i, c);
+  if (i.has("--size"))
+    return refuse("--size cannot be combined with --iops or --bandwidth", "give two commands");
+  pb::Command command;
+  auto& set = *command.mutable_disk_set();
+  const auto ok = name_disk(i, set).and_then([&] { return fill_limits(i, *set.mutable_io()); });
+  if (!ok) return tl::unexpected(ok.error());
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_attach(const invocation& i, const request_context& c) {
+  pb::Command command;
+  auto& attach = *command.mutable_disk_attach();
+  if (auto ok = name_disk(i, attach); !ok) return tl::unexpected(ok.error());
+  if (!is_dns_label(i.arg(1)))
+    return refuse(quoted(i.arg(1)) + " is not a name", label_hint(i.arg(1)));
+  attach.set_vm(i.args[1]);
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_detach(const invocation& i, const request_context& c) {
+  pb::Command command;
+  if (auto ok = name_disk(i, *command.mutable_disk_detach()); !ok)
+    return tl::unexpected(ok.error());
+  return propose(frame_kind::command, command, c);
+}
+
+result disk_show(const invocation& i, const request_context& c) {
+  pb::Query query;
+  if (auto ok = name_disk(i, *query.mutable_disk_show()); !ok) return tl::unexpected(ok.error());
+  return ask(query, i, c);
+}
+
+/// A disk by its name, or by its id what nodes have set aside.
+result disk_delete(const invocation& i, const request_context& c) {
+  const auto id = id_of(i.arg(0));
+  pb::Command command;
+  if (id.empty()) {
+    if (i.has("--node")) return refuse("--node works only with the id of a set-aside file");
+    if (auto ok = name_disk(i, *command.mutable_disk_delete()); !ok)
+      return tl::unexpected(ok.error());
+    return propose(frame_kind::command, command, c);
+  }
+  auto& remove = *command.mutable_disk_remove();
+  remove.set_id(id);
+  if (const auto text = i.value("--node")) {
+    const auto node = node_number(*text);
+    if (!node) return at_flag("--node", node.error());
+    remove.set_node(*node);
+  }
+  return propose(frame_kind::command, command, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+json disk_row_json(const disk_row& row) {
+  json copies = json::array();
+  for (const auto& c : row.copies) copies.push_back(copy_json(c));
+  return {{"id", row.id},
+          {"name", row.name},
+          {"what", row.disk ? "disk" : "work folder"},
+          {"vm", row.vm},
+          {"tenant", row.tenant},
+          {"bytes", row.bytes},
+          {"format", row.format},
+          {"image", row.image},
+          {"copies", std::move(copies)},
+          {"waits_for", row.waits_for},
+          {"leaving", row.leaving}};
+}
+
+}  // namespace
+
+std::string disks_text(const disk_items& disks, const invocation& inv, std::size_t columns) {
+  if (disks.rows.empty()) return "no disks\n";
+  const bool with_ids = shows_all_columns(inv, columns);
+  std::vector<std::string> titles{"DISK", "VM", ">SIZE", "NODES", "STATE"};
+  if (with_ids) titles.insert(titles.begin(), "ID");
+  text_table table(std::move(titles));
+  bool kept = false;
+  for (const auto& row : disks.rows) {
+    std::string nodes;
+    bool used = false;
+    for (const auto& c : row.copies) {
+      nodes += (nodes.empty() ? "" : ", ") +
+               (c.set_aside() ? inv.names().of(c.node) : copy_text(c, inv.names()));
+      used = used || !c.set_aside();
+    }
+    kept = kept || row.kept;
+    const std::string what = row.disk ? "disk" : "work folder";
+    const std::string unnamed = with_ids ? "-" : row.id;
+    std::vector<std::string> cells{row.name.empty() ? unnamed : shown_name(row.tenant, row.name),
+                                   dash_if(row.vm.empty(), shown_name(row.tenant, row.vm)),
+                                   dash_if(row.bytes == 0, format_size(row.bytes)),
+                                   dash_if(nodes.empty(), nodes),
+                                   row.kept                 ? what + " set aside"
+                                   : !row.waits_for.empty() ? "comes to " + row.waits_for
+                                   : row.leaving            ? "leaves " + row.vm
+                                   : row.vm.empty()         ? "no VM's"
+                                   : used                   ? "in use"
+                                                            : "not used yet"};
+    if (with_ids) cells.insert(cells.begin(), row.id);
+    table.add(std::move(cells));
+  }
+  const std::string column = with_ids ? "ID" : "DISK";  // that has their ids
+  return table.str() +
+         (kept ? "'disk delete " + column + "' deletes what is set aside, and no other copy\n"
+               : "") +
+         more_text(disks.truncated, disks.next);
+}
+
+json disks_json(const disk_items& disks) {
+  return page_json("disks", disks.rows, disk_row_json, disks.truncated, disks.next);
+}
+
+namespace {
+
+disk_items items_of(const pb::DiskItems& disks) {
+  disk_items out;
+  for (const auto& d : disks.items()) out.rows.push_back(shown_disk(d));
+  return out;
+}
+
+}  // namespace
+
+result build::detached_disks(const invocation& list, std::string_view from,
+                             const request_context& c) {
+  pb::Query query;
+  query.mutable_disk_list()->set_after(std::string{from});
+  return ask(query, list, c);
+}
+
+const noun& disk_noun() {
+  static const noun all{
+      .commands = {command_spec{"disk", "create", disk_arg, create_disk_flags,
+                                "make an empty disk that belongs to no VM yet",
+                                "disk create data --size 50G", action::request,
+                                disk_sized<&pb::Command::mutable_disk_create>},
+                   command_spec{"disk", "attach", attach_args, tenant_flags,
+                                "give a disk to a VM, even while it runs", "disk attach data db",
+                                action::request, disk_attach},
+                   command_spec{"disk", "detach", disk_arg, tenant_flags,
+                                "take a disk from its VM, even while it runs, and keep the disk",
+                                "disk detach data", action::request, disk_detach},
+                   command_spec{"disk", "set", disk_arg, set_disk_flags,
+                                "make a disk larger, or limit its speed",
+                                "disk set data --size 100G", action::request, disk_set},
+                   command_spec{"disk", "show", disk_arg, show_flags,
+                                "show a disk, and where it is", "disk show data", action::request,
+                                disk_show},
+                   command_spec{"disk", "verify", disk_arg, verify_flags,
+                                "compare the copies of a running VM's disks", "disk verify db",
+                                action::request, disk_verify, make_verify},
+                   command_spec{"disk", "list", no_args, disk_list_flags,
+                                "list disks, and files that nodes have set aside", "disk list",
+                                action::request, vm_list, make_disk_list},
+                   command_spec{"disk", "delete", disk_arg, disk_delete_flags,
+                                "delete a disk that no VM has, or set-aside files by their id",
+                                "disk delete data", action::request, disk_delete}},
+      .views = {{pb::Answer::kDisksFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t columns) {
+                   const auto& disks = r.answer->disks();
+                   const bool in_full = inv.spec->verb == "show" || inv.spec->verb == "verify";
+                   const auto limited =
+                       disks.items_size() == 1 ? limits_text(disks.items(0).disk().io()) : "";
+                   return disks_text(items_of(disks), inv, columns) +
+                          (limited.empty() ? "" : "limited to " + limited + "\n") +
+                          (in_full && disks.items_size() == 1
+                               ? verify_text(disks.items(0), inv.names())
+                               : "");
+                 },
+                 [](const command_result& r, const invocation*) {
+                   const auto disks = items_of(r.answer->disks());
+                   if (disks.rows.size() != 1) return disks_json(disks);
+                   auto out = disk_row_json(disks.rows[0]);
+                   out["io"] = limits_json(r.answer->disks().items(0).disk().io());
+                   add_verify_json(r.answer->disks().items(0), out);
+                   return out;
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,254 @@
+// Images, what disks begin as: grammar, requests, answers.
+#include "runtime/cli/commands/data/image.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/data/checksums.hpp"
+#include "runtime/cli/commands/vm/firmware.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/commands/vm/warm.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array image_arg{
+    arg_spec{.name = "IMAGE", .kind = completes::listed, .choices = "image"}};
+constexpr std::array add_args{
+    arg_spec{.name = "IMAGE", .kind = completes::name},
+    arg_spec{.name = "FILE|URL", .kind = completes::file, .optional = true}};
+constexpr std::array add_flags{
+    flag_spec{.name = "--on-node", .value = "FILE", .help = "take a file that is on the node"},
+    flag_spec{
+        .name = "--sha256", .value = "HEX", .help = "SHA-256 of the file; a URL needs a checksum"},
+    flag_spec{.name = "--sha512", .value = "HEX", .help = "SHA-512 of the file"},
+    flag_spec{.name = "--sums",
+              .value = "FILE",
+              .help = "local file that lists its checksum, such as SHA512SUMS",
+              .kind = completes::file},
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "only who has a role in this tenant sees it [everybody]",
+              .kind = completes::name},
+    time_limit};
+constexpr std::array image_list_flags{limit, after, stale};
+
+checked check_image_name(const invocation& i) {
+  const bool is_snapshots = i.spec->verb != "add" && snapshot_name::parse(i.arg(0));
+  if (is_dns_label(i.arg(0)) || is_snapshots) return {};
+  return refuse(build::quoted(i.arg(0)) + " is not the name of an image", label_hint(i.arg(0)));
+}
+
+/// The sum that the file must have, by whichever flag; empty: none was given. `from`: the file, as
+/// the ones who offer it call it, too.
+tl::expected<std::string, error> checksum_of(const invocation& i, std::string_view from) {
+  std::string out;
+  for (const std::string_view flag : {"--sha256", "--sha512", "--sums"}) {
+    const auto given = i.value(flag);
+    if (!given) continue;
+    if (!out.empty()) return refuse("give only one of --sha256, --sha512 or --sums");
+    const bool is_file = flag == "--sums";
+    const auto text = is_file ? text_of_file(i, flag, *given) : *given;
+    if (!text) return tl::unexpected(text.error());
+    const auto name = from.substr(from.rfind('/') + 1);
+    auto sum = sum_in(*text, name.substr(0, name.find('?')));
+    if (!sum) {
+      sum.error().message = build::quoted(*given) + " " + sum.error().message;
+      return at_flag(flag, std::move(sum.error()));
+    }
+    out = *std::move(sum);
+  }
+  return out;
+}
+
+/// The procedure does it; this checks what was typed.
+result add_image(const invocation& i, const request_context& c) {
+  const auto wanted = image_to_add(i);
+  if (!wanted) return tl::unexpected(wanted.error());
+  pb::Query query;
+  *query.mutable_job_start()->mutable_image() = *wanted;
+  return make_request(frame_kind::local, query, c);
+}
+
+result delete_image(const invocation& i, const request_context& c) {
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  command.set_image_delete(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result show_image(const invocation& i, const request_context& c) {
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.set_image_show(i.args[0]);
+  return ask(query, i, c);
+}
+
+result list_images(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_image_list()->set_limit(*most);
+  query.mutable_image_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// Snapshots have a list of their own.
+pb::ImageItems without_snapshots(const pb::ImageItems& all) {
+  pb::ImageItems out = all;
+  auto& items = *out.mutable_items();
+  items.erase(std::remove_if(items.begin(), items.end(),
+                             [](const pb::Image& image) { return image.has_source(); }),
+              items.end());
+  return out;
+}
+
+std::string source_text(const pb::Image& image, const node_names& names) {
+  const auto& source = image.source();
+  const auto taken = "taken from VM " + shown_name(source.tenant(), source.vm());
+  if (const auto memory = memory_text(image, names); !memory.empty()) return taken + " " + memory;
+  return taken + (source.frozen()
+                      ? ", whose guest agent paused the file systems for it\n"
+                      : " as after a power failure: no guest agent paused its file systems\n");
+}
+
+std::string images_text(const pb::ImageItems& images, const node_names& names) {
+  if (images.items().empty()) return "no images\n";
+  const bool has_tenants =
+      std::ranges::any_of(images.items(), [](const auto& one) { return !one.tenant().empty(); });
+  std::vector<std::string> titles{"IMAGE", ">DISK", ">FILE", "FORMAT", "NODES", "SHA256"};
+  if (has_tenants) titles.emplace_back("TENANT");
+  text_table table(std::move(titles));
+  for (const auto& image : images.items()) {
+    const auto& file = image.files(0);
+    constexpr std::size_t digits_shown = 12;
+    std::vector<std::string> cells{image.name(),
+                                   format_size(file.disk_bytes()),
+                                   format_size(file.bytes()),
+                                   format_of(image),
+                                   dash_if(file.nodes().empty(), names.of(file.nodes())),
+                                   hex_of(file.hash()).substr(0, digits_shown)};
+    if (has_tenants) cells.push_back(dash_if(image.tenant().empty(), image.tenant()));
+    table.add(std::move(cells));
+  }
+  std::string out = table.str();
+  if (images.items_size() == 1)
+    out += images.items(0).has_cd() ? cd_text(images.items(0)) : firmware_text(images.items(0));
+  if (images.items_size() == 1 && images.items(0).has_source())
+    out += source_text(images.items(0), names);
+  if (images.items_size() == 1 && !images.items(0).used_by().empty()) {
+    out += "used by";
+    for (const auto& vm : images.items(0).used_by()) out += " " + vm;
+    out += "\n";
+  }
+  return out + more_text(images.truncated(), images.next());
+}
+
+json file_json(const pb::ImageFile& file) {
+  return {{"sha256", hex_of(file.hash())},
+          {"bytes", file.bytes()},
+          {"disk_bytes", file.disk_bytes()},
+          {"format", file.format()},
+          {"nodes", json(std::vector(file.nodes().begin(), file.nodes().end()))},
+          {"disk", file.disk()}};
+}
+
+}  // namespace
+
+json image_json(const pb::Image& image) {
+  json files = json::array();
+  for (const auto& file : image.files()) files.push_back(file_json(file));
+  if (image.has_cd() && !files.empty()) files[0]["format"] = format_of(image);
+  return {{"name", image.name()},
+          {"created_ms", image.created_ms()},
+          {"files", std::move(files)},
+          {"firmware", firmware_word(image)},
+          {"cd", cd_json(image)},
+          {"memory", memory_json(image)},
+          {"used_by", json(std::vector(image.used_by().begin(), image.used_by().end()))},
+          {"snapshot_of", image.source().vm()},
+          {"frozen", image.source().frozen()},
+          {"tenant", image.has_source() ? image.source().tenant() : image.tenant()}};
+}
+
+tl::expected<pb::ImageImport, error> image_to_add(const invocation& i) {
+  if (auto ok = check_image_name(i); !ok) return tl::unexpected(ok.error());
+  pb::ImageImport out;
+  out.set_name(i.args[0]);
+  const auto whose = i.value("--tenant").value_or(std::string{star});
+  if (auto ok = check_name_or_star("--tenant: ", whose); !ok) return tl::unexpected(ok.error());
+  if (whose != star) out.set_tenant(whose);
+  const auto from = i.arg(1);
+  const bool is_url = from.starts_with("http://") || from.starts_with("https://");
+  const auto on_node = i.value("--on-node");
+  if (from.empty() == !on_node)
+    return refuse("an image is made from one file: a local file, a URL, or --on-node FILE",
+                  "such as image add debian12 ./debian.qcow2");
+  if (on_node && !on_node->starts_with('/'))
+    return refuse("--on-node: " + build::quoted(*on_node) + " is not an absolute path",
+                  "the file is on the node: write its whole path, from /");
+  const auto sum = checksum_of(i, on_node ? std::string_view{*on_node} : from);
+  if (!sum) return tl::unexpected(sum.error());
+  out.set_hash(*sum);
+  if (is_url && out.hash().empty())
+    return refuse(
+        "a URL needs --sha256 or --sha512",
+        "the image's publisher lists the checksum; --sums reads it from a file such as SHA512SUMS");
+  if (is_url) out.set_url(std::string{from});
+  if (on_node) out.set_path(*on_node);
+  return out;
+}
+
+const noun& image_noun() {
+  static const noun all{
+      .commands =
+          {{"image", "add", add_args, add_flags, "make an image from a qcow2, raw or ISO file",
+            "image add debian12 ./debian.qcow2", action::request, add_image, make_image_add},
+           {"image", "show", image_arg, stale_flag, "show an image, where it is and who uses it",
+            "image show debian12", action::request, show_image},
+           {"image", "list", no_args, image_list_flags, "list all images", "image list",
+            action::request, list_images},
+           {"image", "delete", image_arg, no_flags, "delete an image that no VM uses",
+            "image delete debian12", action::request, delete_image}},
+      .views = {{pb::Answer::kImagesFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t) {
+                   const auto& images = r.answer->images();
+                   return images_text(inv.spec->verb == "list" ? without_snapshots(images) : images,
+                                      inv.names());
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto& images = r.answer->images();
+                   if (inv != nullptr && inv->spec->verb != "list" && images.items_size() == 1)
+                     return image_json(images.items(0));
+                   return page_json("images", without_snapshots(images).items(), image_json,
+                                    images.truncated(), images.next());
+                 }}}};
+  return all;
+}
+
+std::optional<snapshot_name> snapshot_meant(const invocation& i, std::string_view text) {
+  const auto slash = text.find('/');
+  const bool names_tenant = slash != std::string_view::npos;
+  const auto rest = names_tenant ? text.substr(slash + 1) : text;
+  auto out = snapshot_name::parse(rest);
+  if (!out || rest.find('/') != std::string_view::npos) return std::nullopt;
+  out->tenant = names_tenant ? std::string{text.substr(0, slash)} : tenant_of(i);
+  return is_dns_label(out->tenant) ? out : std::nullopt;
+}
+
+}  // namespace blixard::repl

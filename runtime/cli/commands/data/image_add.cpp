@@ -1,0 +1,137 @@
+// `image add NAME FILE`: a file of this side goes to a node and becomes an image there; or one that
+// is there already, or on a web server.
+#include <algorithm>
+
+#include "runtime/cli/commands/cluster/access.hpp"
+#include "runtime/cli/commands/data/image.hpp"
+#include "runtime/cli/commands/data/upload.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+class image_add final : public procedure {
+ public:
+  explicit image_add(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        job_("image " + plan.inv.args[0], timeout_ms_) {}
+
+  task::step start(task_clock now) override {
+    // The name first: nobody uploads gigabytes to hear that it is taken.
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.timeout_ms = timeout_ms_;
+    const auto checked = inv_.spec->build(inv_, c);
+    if (!checked) return finish_with(checked.error());
+    const auto wanted = image_to_add(inv_);
+    if (!wanted) return finish_with(wanted.error());
+    wanted_ = *wanted;
+    if (inv_.args.size() > 1 && wanted_.url().empty()) {
+      file_.emplace("image " + inv_.args[0], inv_.args[1], timeout_ms_);
+      if (auto opened = file_->open(); !opened) return finish_with(opened.error());
+      wanted_.set_upload(file_->id());
+    }
+    if (wanted_.tenant().empty()) return ask_name();
+    doing_ = work::level;
+    return send_one(build::local_status(timeout_ms_));
+  }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    switch (doing_) {
+      case work::level:
+        return take_level(result_of(r));
+      case work::name:
+        return take_name(result_of(r));
+      case work::rights:
+        return take_rights(result_of(r));
+      case work::upload:
+        if (auto next = file_->on_reply(r)) return std::move(*next);
+        return file_->end().ok() ? begin_job(file_->node()) : finish_with(file_->end());
+      case work::job:
+        break;
+    }
+    if (auto next = job_.on_reply(r)) return std::move(*next);
+    return finish_with(file_ ? in_words_of(job_.end(), inv_.args[1]) : job_.end());
+  }
+
+  task::step on_timer(task_clock /*now*/) override {
+    return doing_ == work::job ? job_.on_timer() : file_->on_timer();
+  }
+
+  std::vector<request> last_words() override {
+    if (doing_ == work::upload) return {job_.end_before_start(file_->node())};
+    return job_.last_words();
+  }
+  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+
+ private:
+  enum class work : std::uint8_t { level, name, rights, upload, job };
+
+  /// An older member would make it everybody's.
+  task::step take_level(command_result got) {
+    if (!got.ok()) return finish_with(std::move(got));
+    if (got.answer->status().level() < rights_level) return finish_with(members_are_older());
+    return ask_name();
+  }
+
+  task::step ask_name() {
+    doing_ = work::name;
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    pb::Query q;
+    q.set_image_show(inv_.args[0]);
+    return send_one(build::make_request(frame_kind::query, q, c));
+  }
+
+  task::step take_name(command_result got) {
+    if (got.ok())
+      return finish_with(result_of(
+          make_error(errc::already_exists, "image '" + inv_.args[0] + "' already exists",
+                     "choose another name, or `image delete " + inv_.args[0] + "` first")));
+    if (got.failure.code != errc::not_found) return finish_with(std::move(got));
+    if (!file_) return begin_job({});
+    doing_ = work::rights;
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    pb::Query q;
+    q.mutable_whoami();
+    return send_one(build::make_request(frame_kind::query, q, c));
+  }
+
+  /// Who may not add it hears the node's refusal before the upload. Released nodes know no rights.
+  task::step take_rights(const command_result& got) {
+    const auto is_enough = [&](const pb::Access::Grant& has) {
+      return has.role() >= pb::ROLE_OPERATOR &&
+             (has.tenant() == "*" || has.tenant() == wanted_.tenant());
+    };
+    if (got.ok() && std::ranges::none_of(got.answer->caller().grants(), is_enough))
+      return begin_job({});
+    doing_ = work::upload;
+    return file_->start({}, job_.purpose_of(wanted_));
+  }
+
+  task::step begin_job(node_id on) {
+    doing_ = work::job;
+    pb::JobStart what;
+    *what.mutable_image() = wanted_;
+    what.set_lasts(true);
+    return job_.start(std::move(what), on);
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  work doing_ = work::name;
+  pb::ImageImport wanted_;
+  std::optional<upload> file_;  // nothing: it comes from elsewhere
+  node_job job_;
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> make_image_add(const procedure_plan& plan) {
+  return within_time_limit(plan, std::make_unique<image_add>(plan));
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,265 @@
+#include "runtime/cli/commands/data/import_plan.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <string_view>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/identity.hpp"
+#include "messages/limits.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using report_row = pb::ImportReport::Row;
+
+// Of a disk that comes without a word about its VM.
+constexpr std::uint64_t unsaid_vcpus = 2;
+constexpr std::uint64_t unsaid_memory_bytes = 2 * limits::GiB;
+
+/// "Web Server (old)" is "web-server-old".
+std::string label_like(std::string_view text) {
+  constexpr std::size_t longest = 55;  // those of its disks are longer
+  std::string out;
+  for (const char c : imports::lower(text)) {
+    const bool fits = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9');
+    if (fits || (!out.empty() && out.back() != '-')) out.push_back(fits ? c : '-');
+  }
+  out.resize(std::min(out.size(), longest));
+  return out.substr(0, out.find_last_not_of('-') + 1);
+}
+
+pb::Firmware firmware_for(imports::firmware was) {
+  switch (was) {
+    case imports::firmware::bios:
+      return pb::FIRMWARE_BIOS;
+    case imports::firmware::uefi:
+      return pb::FIRMWARE_UEFI;
+    case imports::firmware::secure:
+      return pb::FIRMWARE_SECURE;
+    case imports::firmware::unsaid:
+      break;
+  }
+  return pb::FIRMWARE_UNKNOWN;
+}
+
+class import_planner {
+ public:
+  import_planner(const invocation& i, const imports::source& from)
+      : inv_(i), from_(from), was_(from.vm), spec_(out_.spec) {}
+
+  tl::expected<import_plan, error> plan() {
+    take_description();
+    const auto described = spec_;
+    auto flags = inv_;
+    flags.flags.erase("--os");  // which asks for the machine of a new Windows
+    if (auto ok = build::fill_spec(flags, spec_, build::spec_of::new_vm); !ok)
+      return tl::unexpected(ok.error());
+    out_.report.set_name(spec_.name());
+    out_.report.set_source(std::string{was_.kind});
+    if (!is_dns_label(spec_.name()))
+      problem({"'" + was_.name + "' gives no name for a VM", "write one behind the file"});
+    tell_machine(described);
+    take_identity();
+    take_cards();
+    take_disks();
+    take_limits();
+    for (const auto& r : was_.remarks)
+      row(r.is_lost ? report_row::LOST : report_row::TRANSLATED, r.what, r.was, r.becomes);
+    for (const auto& p : was_.problems) problem(p);
+    auto& rows = *out_.report.mutable_rows();
+    std::stable_sort(rows.pointer_begin(), rows.pointer_end(),
+                     [](const auto* a, const auto* b) { return a->fate() < b->fate(); });
+    return std::move(out_);
+  }
+
+ private:
+  void row(report_row::Fate fate, const std::string& what, const std::string& was,
+           const std::string& becomes) {
+    auto& r = *out_.report.add_rows();
+    r.set_fate(fate);
+    r.set_what(what);
+    r.set_was(was);
+    r.set_becomes(becomes);
+  }
+  /// Taken where it stays the same; `was` is empty where the source does not say.
+  void compare(const std::string& what, const std::string& was, const std::string& becomes) {
+    row(was == becomes ? report_row::TAKEN : report_row::TRANSLATED, what,
+        was.empty() ? "not said" : was, becomes);
+  }
+  void problem(const imports::problem& p) {
+    if (p.is_acceptable && inv_.has("--accept-loss"))
+      return row(report_row::LOST, "accepted", p.message, "");
+    auto& added = *out_.report.add_problems();
+    added.set_message(p.message);
+    added.set_hint(p.hint);
+    added.set_acceptable(p.is_acceptable);
+  }
+
+  void take_description() {
+    spec_.set_name(inv_.arg(1).empty() ? label_like(was_.name) : std::string{inv_.arg(1)});
+    spec_.set_tenant(build::tenant_of(inv_));
+    spec_.set_backend(pb::BACKEND_QEMU);
+    spec_.set_desired(pb::DESIRED_STOPPED);
+    spec_.set_boots_own_disk(true);
+    spec_.set_vcpus(static_cast<std::uint32_t>(
+        was_.vcpus == 0 ? unsaid_vcpus : std::min<std::uint64_t>(was_.vcpus, UINT32_MAX)));
+    spec_.set_memory_bytes(was_.memory_bytes == 0 ? unsaid_memory_bytes : was_.memory_bytes);
+    spec_.set_firmware(firmware_for(was_.starts_by));
+    spec_.set_tpm(was_.has_tpm);
+    spec_.set_watchdog(was_.has_watchdog);
+    const auto os = inv_.value("--os");
+    if (os ? *os == "windows" : was_.is_windows) spec_.set_os(pb::OS_WINDOWS);
+    if (was_.notes.empty()) return;
+    auto& notes = *spec_.add_labels();
+    notes.set_key("notes");
+    notes.set_value(was_.notes);
+    std::ranges::replace(*notes.mutable_value(), '\n', ' ');
+    row(report_row::TAKEN, "notes", notes.value(), "the label notes");
+  }
+
+  void tell_machine(const pb::VmSpec& described) {
+    compare("name", was_.name, spec_.name());
+    compare("processors", was_.vcpus == 0 ? "" : std::to_string(was_.vcpus),
+            std::to_string(spec_.vcpus()));
+    compare("memory", was_.memory_bytes == 0 ? "" : format_size(was_.memory_bytes),
+            format_size(spec_.memory_bytes()));
+    const auto name = [](const pb::VmSpec& s, const char* unsaid) {
+      return std::string{s.firmware() == pb::FIRMWARE_UNKNOWN ? unsaid : firmware_name(s)};
+    };
+    compare("firmware", name(described, ""), name(spec_, "what its disk needs"));
+    if (spec_.watchdog()) row(report_row::TAKEN, "watchdog", "", "resets it");
+    if (spec_.os() == pb::OS_WINDOWS)
+      row(report_row::TRANSLATED, "system", "Windows", "--os windows");
+    else
+      row(report_row::TRANSLATED, "drivers", "", "virtio, for its disks and cards");
+  }
+
+  void take_identity() {
+    const bool is_known = is_machine_uuid(was_.uuid);
+    if (spec_.uuid().empty() && is_known && !inv_.has("--new-identity")) spec_.set_uuid(was_.uuid);
+    compare("UUID", is_known ? uuid_text(was_.uuid) : "",
+            spec_.uuid().empty() ? "a new one" : uuid_text(spec_.uuid()));
+  }
+
+  void take_cards() {
+    if (!was_.cards.empty() && !inv_.has("--network"))
+      problem(
+          {"it is not said which network each of its cards is on",
+           "give --network for each: bridge:LINK is a LAN of the hosts, where fixed addresses go "
+           "on working, and default the cluster's own"});
+    if (was_.cards.empty() && !inv_.has("--network"))
+      row(report_row::TRANSLATED, "network", "not said", "default");
+    for (int n = 0; const auto& card : was_.cards) {
+      const auto what = "card " + std::to_string(++n);
+      const auto was = card.model + (card.model.empty() ? "on " : " on ") + card.network;
+      if (inv_.has("--network") && n > spec_.nics_size()) {
+        row(report_row::LOST, what, was, "there is no --network for it");
+        continue;
+      }
+      pb::NicSpec unplaced;
+      auto& nic = n <= spec_.nics_size() ? *spec_.mutable_nics(n - 1) : unplaced;
+      if (nic.mac().empty() && why_no_mac(card.mac).empty() && !inv_.has("--new-identity"))
+        nic.set_mac(card.mac);
+      row(report_row::TRANSLATED, what, was, nic.network().empty() ? "?" : "on " + nic.network());
+      compare("MAC of " + what, hex_of(card.mac, ":"),
+              nic.mac().empty() ? "a new one" : hex_of(nic.mac(), ":"));
+    }
+  }
+
+  void add_files(const imports::source_disk& disk, pb::ForeignDisk& to) {
+    for (const auto& extent : disk.extents) {
+      auto& part = *to.add_extents();
+      part.set_bytes(extent.bytes);
+      for (const auto& layer : extent.layers) {
+        // Several disks may be based on one file.
+        const auto same = std::ranges::find_if(out_.files, [&](const imports::layer& other) {
+          return other.file.path == layer.file.path && other.file.offset == layer.file.offset;
+        });
+        auto& file = *part.add_layers();
+        file.set_place(static_cast<std::uint32_t>(same - out_.files.begin()));
+        file.set_format(layer.format);
+        if (same != out_.files.end()) continue;
+        out_.files.push_back(layer);
+        out_.report.set_upload_bytes(out_.report.upload_bytes() + layer.file.bytes);
+      }
+    }
+  }
+
+  void take_disks() {
+    for (int n = 0; const auto& disk : from_.disks) {
+      auto& to = *out_.disks.add_disks();
+      if (++n > 1) to.set_name(spec_.name() + "-disk" + std::to_string(n));
+      const auto before = out_.files.size();
+      add_files(disk, to);
+      const auto files = out_.files.size() - before;
+      if (disk.extents.empty()) continue;
+      row(report_row::TAKEN, "disk " + std::to_string(n),
+          (files == 0 ? "empty" : disk.name) +
+              (files > 1 ? " in " + std::to_string(files) + " files" : ""),
+          format_size(disk.bytes()) + (n == 1 ? ", its own" : ", " + to.name()));
+      const auto& layers = disk.extents.front().layers;
+      for (std::size_t below = 1; below < layers.size(); ++below)
+        row(report_row::TRANSLATED, "base of disk " + std::to_string(n), layers[below].file.name,
+            "a part of that disk");
+    }
+    if (out_.files.empty() && was_.problems.empty())
+      problem({"all its disks are empty", "see `help vm create`"});
+    if (from_.variables && is_uefi(spec_)) {
+      add_files(*from_.variables, *out_.disks.mutable_variables());
+      row(report_row::TAKEN, "UEFI variables", from_.variables->name, "with their boot entries");
+    }
+    if (from_.tpm && spec_.tpm()) {
+      add_files(*from_.tpm, *out_.disks.mutable_tpm());
+      row(report_row::TAKEN, "TPM", from_.tpm->name, "with its keys; BitLocker may still ask");
+    } else if (was_.has_tpm) {
+      row(report_row::LOST, "TPM", "its keys", spec_.tpm() ? "an empty one" : "none");
+    }
+  }
+
+  /// Each disk had its own. Here they share their sum.
+  void take_limits() {
+    const auto sum = [&](std::uint64_t imports::described_disk::*limit, const char* what) {
+      std::uint64_t all = 0;
+      bool each = true;
+      for (const auto& disk : was_.disks) {
+        all += std::min<std::uint64_t>(disk.*limit, limits::GiB << 10U);
+        each = each && disk.*limit != 0;
+      }
+      if (all != 0 && !each) row(report_row::LOST, what, "of some disks", "see `help disk set`");
+      return each ? all : 0;
+    };
+    const auto fate = was_.disks.size() == 1 ? report_row::TAKEN : report_row::TRANSLATED;
+    if (const auto all = sum(&imports::described_disk::iops, "IOPS");
+        all != 0 && !spec_.io().has_iops()) {
+      spec_.mutable_io()->set_iops(all);
+      row(fate, "IOPS", std::to_string(all), "for its disks together");
+    }
+    if (const auto all = sum(&imports::described_disk::bandwidth, "bandwidth");
+        all != 0 && !spec_.io().has_bandwidth()) {
+      spec_.mutable_io()->set_bandwidth(all);
+      row(fate, "bandwidth", format_size(all) + "/s", "for its disks together");
+    }
+  }
+
+  const invocation& inv_;
+  const imports::source& from_;
+  const imports::description& was_;
+  import_plan out_;
+  pb::VmSpec& spec_;
+};
+
+}  // namespace
+
+tl::expected<import_plan, error> plan_import(const invocation& i, const imports::source& from) {
+  return import_planner{i, from}.plan();
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,329 @@
+// Lists that no node makes: `vm list --sort` and `disk list`. All pages go by, and the first items
+// in the wanted order are kept:
+//
+//   page ─► page ─► ... ─► the last     each item is offered to `first_items`, which forgets what
+//                                       will not be in the answer
+//
+// `next` of such an answer says where its last item stands in that order, so that the question that
+// has it as --after goes on behind it, whatever came and went meanwhile.
+#include <algorithm>
+#include <charconv>
+#include <map>
+#include <set>
+#include <tuple>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+/// The first `most` of what it is offered.
+template <class T, class Less>
+class first_items {
+ public:
+  first_items(std::size_t most, Less less) : most_(most), items_(std::move(less)) {}
+
+  void offer(const T& item) {
+    if (items_.size() == most_ && !items_.key_comp()(item, *std::prev(items_.end()))) {
+      more_ = true;
+      return;
+    }
+    items_.insert(item);
+    if (items_.size() <= most_) return;
+    items_.erase(std::prev(items_.end()));
+    more_ = true;
+  }
+  [[nodiscard]] bool more() const noexcept { return more_; }
+  /// In their order. Nothing is left.
+  [[nodiscard]] std::vector<T> take() {
+    std::vector<T> out;
+    out.reserve(items_.size());
+    while (!items_.empty()) out.push_back(std::move(items_.extract(items_.begin()).value()));
+    return out;
+  }
+
+ private:
+  std::size_t most_;
+  bool more_ = false;
+  std::set<T, Less> items_;
+};
+
+/// @pre The list's build has checked it.
+std::size_t limit_of(const invocation& inv) {
+  const auto n = parse_unsigned(inv.value("--limit").value_or(""));
+  return n ? static_cast<std::size_t>(*n) : items_max;
+}
+
+/// "7/default/web" in `n` parts; nothing where it does not have them.
+std::optional<std::vector<std::string_view>> parts_of(std::string_view text, std::size_t n) {
+  std::vector<std::string_view> out;
+  for (auto slash = text.find('/'); slash != std::string_view::npos; slash = text.find('/')) {
+    out.push_back(text.substr(0, slash));
+    text.remove_prefix(slash + 1);
+  }
+  out.push_back(text);
+  return out.size() == n ? std::optional(std::move(out)) : std::nullopt;
+}
+
+error no_place(std::string_view list) {
+  return make_error(errc::invalid_argument, "--after is not from an answer to " + std::string(list),
+                    "it takes the `next` of the previous answer, with the same flags");
+}
+
+// ---------------------------------------------------------------- vm list --sort
+
+/// Where a VM stands: by one property, of which the largest amounts come first, then by its name.
+struct standing {
+  std::int64_t rank = 0;
+  std::string_view tenant;
+  std::string_view name;
+
+  friend bool operator<(const standing& a, const standing& b) {
+    if (a.rank != b.rank) return a.rank < b.rank;
+    return a.tenant != b.tenant ? a.tenant < b.tenant : natural_less(a.name, b.name);
+  }
+};
+
+std::int64_t rank_of(const pb::Vm& vm, std::string_view by) {
+  if (by == "node") return static_cast<std::int64_t>(vm.node());
+  if (by == "phase") return vm.phase();
+  if (by == "created") return static_cast<std::int64_t>(vm.created_index());
+  if (by == "vcpus") return -std::int64_t{vm.spec().vcpus()};
+  if (by == "memory") return -static_cast<std::int64_t>(vm.spec().memory_bytes());
+  return 0;
+}
+
+std::string list_status_text(const standing& s) {
+  return std::to_string(s.rank) + "/" + std::string(s.tenant) + "/" + std::string(s.name);
+}
+
+std::optional<standing> standing_of_text(std::string_view text) {
+  const auto parts = parts_of(text, 3);
+  if (!parts) return std::nullopt;
+  standing out{.tenant = (*parts)[1], .name = (*parts)[2]};
+  const auto* end = (*parts)[0].data() + (*parts)[0].size();
+  const auto read = std::from_chars((*parts)[0].data(), end, out.rank);
+  return read.ec == std::errc{} && read.ptr == end ? std::optional(out) : std::nullopt;
+}
+
+/// The list command without what is done here: the order, where to begin, and how many.
+std::vector<std::string> unsorted(const invocation& inv) {
+  std::vector<std::string> out{"vm", "list"};
+  for (const auto& [flag, values] : inv.flags) {
+    const bool asked = flag == "--label" || flag == "--node" || flag == "--phase" ||
+                       flag == "--tenant" || flag == "--stale";
+    if (!asked) continue;
+    for (const auto& v : values) out.push_back(flag == "--stale" ? flag : flag + "=" + v);
+  }
+  return out;
+}
+
+class sorted_list final : public procedure {
+ public:
+  explicit sorted_list(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        by_(*plan.inv.value("--sort")),
+        after_(plan.inv.value("--after").value_or("")),
+        all_(unsorted(plan.inv)),
+        found_(limit_of(plan.inv), less{by_}) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline(now, timeout_ms_);
+    if (const auto checked = inv_.spec->build(inv_, {}); !checked)
+      return finish_with(checked.error());
+    if (!after_.empty()) {
+      behind_ = standing_of_text(after_);
+      if (!behind_) return finish_with(no_place("vm list --sort " + by_));
+    }
+    return all_.ask(now, timeout_ms_);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    const bool done = all_.take(r);
+    auto out = all_.page();
+    if (!out.ok()) return finish_with(std::move(out));
+    for (const auto& vm : out.answer->vms().vms())
+      if (!behind_ || *behind_ < standing_of(vm, by_)) found_.offer(vm);
+    if (!done) return all_.ask(now, until_.left_ms(now));
+    auto answer = std::make_shared<pb::Answer>();
+    auto& items = *answer->mutable_vms();
+    for (auto& vm : found_.take()) *items.add_vms() = std::move(vm);
+    items.set_truncated(found_.more() || all_.truncated());
+    if (found_.more())
+      items.set_next(list_status_text(standing_of(items.vms(items.vms_size() - 1), by_)));
+    out.answer = std::move(answer);
+    return finish_with(std::move(out));
+  }
+
+ private:
+  static standing standing_of(const pb::Vm& vm, std::string_view by) {
+    return {rank_of(vm, by), vm.spec().tenant(), vm.spec().name()};
+  }
+  struct less {
+    std::string by;
+    bool operator()(const pb::Vm& a, const pb::Vm& b) const {
+      return standing_of(a, by) < standing_of(b, by);
+    }
+  };
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const std::string by_;
+  const std::string after_;
+  std::optional<standing> behind_;  // what after_ says
+  deadline until_;
+  pages all_;
+  first_items<pb::Vm, less> found_;
+};
+
+// ---------------------------------------------------------------- disk list
+
+/// The disks of VMs first, each group by tenant and name.
+struct disk_less {
+  static auto place_of(const disk_row& d) { return std::tie(d.kept, d.tenant, d.vm, d.id); }
+  bool operator()(const disk_row& a, const disk_row& b) const { return place_of(a) < place_of(b); }
+};
+
+std::string list_status_text(const disk_row& d) {
+  return std::string(d.kept ? "kept/" : "used/") + d.tenant + "/" + d.vm + "/" + d.id;
+}
+
+std::optional<disk_row> place_of_text(std::string_view text) {
+  const auto parts = parts_of(text, 4);
+  if (!parts || ((*parts)[0] != "kept" && (*parts)[0] != "used")) return std::nullopt;
+  return disk_row{.id = std::string((*parts)[3]),
+                  .vm = std::string((*parts)[2]),
+                  .tenant = std::string((*parts)[1]),
+                  .kept = (*parts)[0] == "kept"};
+}
+
+/// The nodes say what they have set aside, the VMs where their disks are, the cluster which disks
+/// no VM has.
+class disk_list final : public procedure {
+ public:
+  explicit disk_list(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        nodes_({"node", "list"}),
+        vms_({"vm", "list"}),
+        found_(limit_of(plan.inv), {}) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline(now, timeout_ms_);
+    if (const auto checked = inv_.spec->build(inv_, {}); !checked)
+      return finish_with(checked.error());
+    if (const auto after = inv_.value("--after"); after && !after->empty()) {
+      behind_ = place_of_text(*after);
+      if (!behind_) return finish_with(no_place("disk list"));
+    }
+    return nodes_.ask(now, timeout_ms_);
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    if (at_ == stage::loose) return on_loose(r, now);
+    auto& asked = at_ == stage::vms ? vms_ : nodes_;
+    const bool done = asked.take(r);
+    if (!asked.page().ok()) return finish_with(asked.page());
+    const auto& answer = *asked.page().answer;
+    for (const auto& node : answer.nodes().nodes()) add_kept(node);
+    for (const auto& vm : answer.vms().vms()) offer_disks(vm);
+    if (!done) return asked.ask(now, until_.left_ms(now));
+    if (std::exchange(at_, at_ == stage::nodes ? stage::vms : stage::loose) == stage::nodes)
+      return vms_.ask(now, until_.left_ms(now));
+    return loose_.ask(inv_, now, until_.left_ms(now));
+  }
+
+ private:
+  enum class stage : std::uint8_t { nodes, vms, loose };
+
+  task::step on_loose(const reply& r, task_clock now) {
+    const bool done = loose_.take(r);
+    if (!loose_.page().ok()) return finish_with(loose_.page());
+    for (const auto& d : loose_.page().answer->disks().items()) offer_disk(shown_disk(d));
+    if (!done) return loose_.ask(inv_, now, until_.left_ms(now));
+    for (const auto& [id, row] : kept_) offer(row);
+    return finish_with(whole());
+  }
+
+  void add_kept(const pb::Node& node) {
+    some_unlisted_ = some_unlisted_ || lists_some_kept(node);
+    for (const auto& k : node.kept()) {
+      auto& row = kept_[uuid_text(k.id())];
+      if (row.copies.empty())
+        row = {.id = uuid_text(k.id()),
+               .vm = k.vm(),
+               .tenant = k.tenant(),
+               .bytes = k.bytes(),
+               .disk = k.disk(),
+               .kept = true};
+      row.copies.push_back({.node = node.id(), .state = "set aside"});
+    }
+  }
+
+  void offer_disks(const pb::Vm& vm) {
+    // What is set aside of a firmware disk has to be seen, so that it can be deleted.
+    for (const auto& d : vm.disks())
+      if (!is_firmware(d) || kept_.contains(uuid_text(d.id())))
+        offer_disk(shown_disk(d, vm.spec().tenant(), vm.spec().name()));
+  }
+
+  /// What a node has set aside may be a copy of it.
+  void offer_disk(disk_row row) {
+    if (const auto old = kept_.extract(row.id)) {
+      const auto known = row.copies;
+      std::ranges::copy_if(old.mapped().copies, std::back_inserter(row.copies), [&](const auto& c) {
+        return std::ranges::find(known, c.node, &disk_row::copy::node) == known.end();
+      });
+    }
+    offer(row);
+  }
+
+  void offer(const disk_row& row) {
+    const auto is_there = [&](const auto& c) { return c.node == node_; };
+    if (node_ != 0 && std::ranges::none_of(row.copies, is_there)) return;
+    if (!behind_ || disk_less{}(*behind_, row)) found_.offer(row);
+  }
+
+  command_result whole() {
+    auto items = std::make_shared<disk_items>();
+    items->rows = found_.take();
+    items->truncated = found_.more() || vms_.truncated() || nodes_.truncated() || some_unlisted_;
+    if (found_.more()) items->next = list_status_text(items->rows.back());
+    auto out = vms_.page();
+    out.disks = std::move(items);
+    return out;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const std::uint64_t node_ = parse_unsigned(inv_.value("--node").value_or("")).value_or(0);
+  std::optional<disk_row> behind_;  // what --after says
+  deadline until_;
+  pages nodes_;
+  pages vms_;
+  loose_disks loose_;
+  stage at_ = stage::nodes;
+  std::map<std::string, disk_row, std::less<>> kept_;  // by id: no VM seen so far has it
+  bool some_unlisted_ = false;                         // a node has set more aside than it lists
+  first_items<disk_row, disk_less> found_;
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> make_sorted_list(const procedure_plan& plan) {
+  return plan.inv.has("--sort") ? std::make_unique<sorted_list>(plan) : nullptr;
+}
+
+std::unique_ptr<procedure> make_disk_list(const procedure_plan& plan) {
+  return std::make_unique<disk_list>(plan);
+}
+
+}  // namespace blixard::repl

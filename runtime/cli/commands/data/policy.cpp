@@ -1,0 +1,506 @@
+// Policies: grammar and requests.
+//
+//   create, set with a target:  policy list ─► a node's first contact with it ─► the command
+#include "runtime/cli/commands/data/policy.hpp"
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <utility>
+
+#include "messages/domain/run_limit.hpp"
+#include "runtime/base/text/backup_target.hpp"
+#include "runtime/base/text/calendar.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/target_request.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+using P = pb::Policy;
+
+constexpr std::array new_policy_arg{arg_spec{.name = "NAME", .kind = completes::name}};
+constexpr std::array policy_arg{
+    arg_spec{.name = "NAME", .kind = completes::listed, .choices = "policy"}};
+constexpr std::array target_arg{arg_spec{.name = "TARGET"}};
+
+constexpr flag_spec on_or_off(std::string_view name, std::string_view help) {
+  return {.name = name,
+          .value = "on|off",
+          .help = help,
+          .kind = completes::choice,
+          .choices = "on|off"};
+}
+
+constexpr std::array shared_flags{
+    flag_spec{.name = "--label",
+              .value = "K=V",
+              .help = "VMs with this label; also K (any value), !K and K!=V",
+              .repeated = true},
+    flag_spec{.name = "--vm",
+              .value = "NAME",
+              .help = "this VM",
+              .kind = completes::vm,
+              .repeated = true},
+    flag_spec{.name = "--all", .help = "all VMs of the tenant"},
+    flag_spec{.name = "--at", .value = "HH:MM", .help = "the time of day [02:00]"},
+    flag_spec{.name = "--on", .value = "DAYS", .help = "such as mon-fri or sat,sun [daily]"},
+    flag_spec{.name = "--zone", .value = "ZONE", .help = "such as Europe/Berlin [this host's]"},
+    flag_spec{.name = "--keep",
+              .value = "RULES",
+              .help = "one for each of the last days, weeks, months, years; a plain number keeps "
+                      "the last so many [7d,4w,6m; snapshots: 7d]"},
+    flag_spec{.name = "--to",
+              .value = "URL",
+              .help = "where backups go: s3://HOST/BUCKET/DIR, sftp://USER@HOST/DIR, or a /FOLDER "
+                      "that all nodes have"},
+    secrets_flag,
+    flag_spec{.name = "--limit-upload",
+              .value = "SIZE",
+              .help = "at most so much a second for each backup, or none [none]"},
+    flag_spec{.name = "--time-limit",
+              .value = "TIME",
+              .help = "end a backup or a snapshot that takes longer, such as 90m [12h]"},
+    on_or_off("--test", "restore one VM each time, and see whether it boots [on]"),
+    flag_spec{.name = "--expect",
+              .value = "TEXT",
+              .help = "what the console shows when such a VM has booted [login:]"},
+    on_or_off("--cluster-state",
+              "also back up the state of the cluster [on for the tenants default and '*']")};
+
+constexpr auto with_shared(flag_spec first, flag_spec last) {
+  std::array<flag_spec, shared_flags.size() + 2> out{};
+  out.front() = first;
+  for (std::size_t i = 0; i < shared_flags.size(); ++i) out[i + 1] = shared_flags[i];
+  out.back() = last;
+  return out;
+}
+constexpr auto policy_create_flags =
+    with_shared({.name = "--do",
+                 .value = "WHAT",
+                 .help = "what it does to its VMs [backup]",
+                 .kind = completes::choice,
+                 .choices = "backup|snapshot|start|stop"},
+                {.name = "--tenant",
+                 .value = "T",
+                 .help = "whose VMs; '*': those of all tenants [default]",
+                 .kind = completes::name});
+constexpr auto policy_set_flags =
+    with_shared({.name = "--pause", .help = "do nothing until --resume"},
+                {.name = "--resume", .help = "go on, from its next time"});
+constexpr std::array policy_list_flags{
+    flag_spec{
+        .name = "--tenant", .value = "T", .help = "only of this tenant", .kind = completes::name},
+    stale};
+constexpr std::array policy_show_flags{
+    flag_spec{.name = "--limit", .value = "N", .help = "at most N VMs [1000]"}, after, stale};
+constexpr std::array forget_flags{yes};
+
+// ---------------------------------------------------------------- values
+
+/// Between commas, without blanks, in small letters.
+std::vector<std::string> comma_parts(std::string_view text) {
+  std::vector<std::string> out(1);
+  for (const char c : text)
+    if (c == ',')
+      out.emplace_back();
+    else if (c != ' ')
+      out.back() += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return out;
+}
+
+checked read_time(std::string_view text, P& to) {
+  const auto colon = std::min(text.find(':'), text.size());
+  const auto minutes = text.substr(std::min(colon + 1, text.size()));
+  const auto hour = parse_unsigned(text.substr(0, colon), 23);
+  const auto minute = parse_unsigned(minutes, 59);
+  if (!hour || !minute || minutes.size() != 2)
+    return refuse("--at: " + build::quoted(text) + " is not a time of day",
+                  "such as 02:00 or 18:30, from 00:00 to 23:59");
+  to.set_minute(static_cast<std::uint32_t>(*hour * 60 + *minute));
+  return {};
+}
+
+checked read_days(std::string_view text, P& to) {
+  constexpr std::array<std::string_view, 7> days{"monday", "tuesday",  "wednesday", "thursday",
+                                                 "friday", "saturday", "sunday"};
+  const auto place_of = [&](std::string_view day) {
+    const auto* found = std::ranges::find_if(
+        days, [day](std::string_view whole) { return day.size() >= 3 && whole.starts_with(day); });
+    return static_cast<unsigned>(found - days.begin());
+  };
+  std::uint32_t all = 0;
+  for (const auto& part : comma_parts(text)) {
+    const std::string range = part == "daily" ? "mon-sun" : part;
+    const auto dash = range.find('-');
+    const auto first = place_of(range.substr(0, dash));
+    const auto last = dash == std::string::npos ? first : place_of(range.substr(dash + 1));
+    if (first == days.size() || last == days.size())
+      return refuse("--on: " + build::quoted(part) + " is not a day of the week",
+                    "such as mon-fri, sat,sun or daily");
+    for (auto day = first; day != last; day = (day + 1) % 7) all |= 1U << day;
+    all |= 1U << last;
+  }
+  to.set_weekdays(all == 0x7f ? 0 : all);
+  return {};
+}
+
+checked read_zone(const std::string& text, P& to) {
+  if (!calendar::is_known_zone(text))
+    return refuse("--zone: " + build::quoted(text) + " is not a time zone that this host knows",
+                  "such as Europe/Berlin or UTC; `timedatectl list-timezones` names all");
+  to.set_zone(text);
+  return {};
+}
+
+checked read_keep(std::string_view text, P& to) {
+  constexpr std::string_view units = "dwmy";  // as the fields of pb::KeepRules behind `last`
+  std::array<std::uint32_t, 5> counts{};
+  for (const std::string_view part : comma_parts(text)) {
+    const auto unit = part.empty() ? std::string_view::npos : units.find(part.back());
+    const bool has_unit = unit != std::string_view::npos;
+    const auto count = parse_unsigned(part.substr(0, part.size() - (has_unit ? 1 : 0)), 10'000);
+    auto& rule = counts[has_unit ? unit + 1 : 0];
+    if (!count || *count == 0 || rule != 0)
+      return refuse(
+          "--keep: " + build::quoted(part) +
+              (count && *count != 0 ? " repeats a rule" : " is not a rule"),
+          "such as 7d,4w,6m,1y for days, weeks, months and years, or 3 for the last three");
+    rule = static_cast<std::uint32_t>(*count);
+  }
+  auto& keep = *to.mutable_keep();
+  keep.set_last(counts[0]);
+  keep.set_days(counts[1]);
+  keep.set_weeks(counts[2]);
+  keep.set_months(counts[3]);
+  keep.set_years(counts[4]);
+  return {};
+}
+
+checked read_url(std::string_view text, P& to) {
+  const auto place = check_target_url(text);
+  if (!place) return at_flag("--to", place.error());
+  to.set_url(place->url);
+  return {};
+}
+
+checked read_upload(std::string_view text, P& to) {
+  const auto bytes = parse_size(text == "none" ? "0" : text);
+  if (!bytes) return at_flag("--limit-upload", bytes.error());
+  if ((*bytes != 0 && *bytes < 1024) || *bytes / 1024 > UINT32_MAX)
+    return refuse("--limit-upload: " + build::quoted(text) + " is not from 1K to 4T",
+                  "such as 10M");
+  to.set_upload_kib(static_cast<std::uint32_t>(*bytes / 1024));
+  return {};
+}
+
+/// A plain number would be seconds, and be meant as hours.
+checked read_limit(std::string_view text, P& to) {
+  const auto seconds = parse_duration_ms(text).value_or(0) / 1000;
+  if (seconds == 0 || seconds > run_limit::most_seconds || parse_fraction(text, {0, 1e9}))
+    return refuse("--time-limit: " + build::quoted(text) + " is not a time from 1s to " +
+                      run_limit::text_of(run_limit::most_seconds),
+                  "with its unit, such as 90m or 36h");
+  to.set_limit_seconds(static_cast<std::uint32_t>(seconds));
+  return {};
+}
+
+template <void (P::*Set)(bool)>
+checked read_switch(std::string_view text, P& to) {
+  if (text != "on" && text != "off") return refuse(build::quoted(text) + " is neither on nor off");
+  (to.*Set)(text == "on");
+  return {};
+}
+
+/// Each of the three flags replaces all of what the policy took.
+checked read_choice(const invocation& i, pb::PolicySet& to) {
+  const bool names_some = i.has("--label") || i.has("--vm");
+  if (names_some && i.has("--all")) return refuse("--all does not go with --label or --vm");
+  if (!names_some && !i.has("--all")) return {};
+  constraints labels;
+  if (auto ok = add_constraints(i, "--label", labels); !ok) return ok;
+  for (const auto& label : labels) {
+    auto& one = *to.mutable_policy()->add_labels();
+    one.set_key(label.key());
+    one.set_value(label.value());
+    one.set_exists(label.exists());
+    one.set_negate(label.negate());
+  }
+  for (const auto& vm : i.values("--vm")) {
+    if (!is_dns_label(vm))
+      return refuse("--vm: " + build::quoted(vm) + " is not a name", label_hint(vm));
+    to.mutable_policy()->add_vms(vm);
+  }
+  to.add_fields(P::kLabelsFieldNumber);
+  to.add_fields(P::kVmsFieldNumber);
+  return {};
+}
+
+/// What the flags give goes over what `to` has.
+checked read_flags(const invocation& i, pb::PolicySet& to) {
+  auto& policy = *to.mutable_policy();
+  checked ok = read_choice(i, to);
+  const auto read = [&](std::string_view flag, int field, const auto& reader) {
+    const auto text = i.value(flag);
+    if (!ok || !text) return;
+    ok = reader(*text, policy);
+    to.add_fields(static_cast<std::uint32_t>(field));
+  };
+  read("--at", P::kMinuteFieldNumber, read_time);
+  read("--on", P::kWeekdaysFieldNumber, read_days);
+  read("--zone", P::kZoneFieldNumber, read_zone);
+  read("--keep", P::kKeepFieldNumber, read_keep);
+  read("--to", P::kUrlFieldNumber, read_url);
+  read("--limit-upload", P::kUploadKibFieldNumber, read_upload);
+  read("--time-limit", P::kLimitSecondsFieldNumber, read_limit);
+  read("--test", P::kTestsFieldNumber, read_switch<&P::set_tests>);
+  read("--cluster-state", P::kWithStateFieldNumber, read_switch<&P::set_with_state>);
+  read("--expect", P::kExpectFieldNumber, [](const std::string& text, P& into) {
+    into.set_expect(text);
+    return checked{};
+  });
+  // Those of a file are read once, by who makes the first contact.
+  if (const auto carried = i.texts.find(i.value("--secrets").value_or(""));
+      carried != i.texts.end())
+    to.set_secrets(carried->second);
+  return ok;
+}
+
+checked check_policy_name(const invocation& i) {
+  if (is_dns_label(i.arg(0))) return {};
+  return refuse(build::quoted(i.arg(0)) + " is not a name", label_hint(i.arg(0)));
+}
+
+// ---------------------------------------------------------------- requests
+
+/// A policy of that action with what is not given.
+checked begin_policy(const invocation& i, P& policy) {
+  const auto action = i.value("--do").value_or("backup");
+  const auto known = split_choices(policy_create_flags.front().choices);
+  const auto found = std::ranges::find(known, action);
+  if (found == known.end())
+    return refuse("--do: " + build::quoted(action) + " is not backup, snapshot, start or stop");
+  policy.set_action(static_cast<P::Action>(found - known.begin()));
+  policy.set_tenant(i.value("--tenant").value_or(std::string{default_tenant}));
+  policy.set_minute(2 * 60);
+  if (!i.has("--zone")) policy.set_zone(calendar::own_zone());
+  if (!i.has("--label") && !i.has("--vm") && !i.has("--all"))
+    return refuse("say which VMs the policy takes", "--label K=V, --vm NAME or --all");
+  if (policy.action() != P::BACKUP && (i.has("--to") || i.has("--secrets")))
+    return refuse("--to and --secrets are only for --do backup");
+  if (policy.action() == P::START || policy.action() == P::STOP)
+    return i.has("--at") ? checked{}
+                         : refuse("--do " + action + " needs --at", "such as --at 18:30");
+  if (policy.action() == P::SNAPSHOT) return read_keep("7d", policy);
+  if (!i.has("--to"))
+    return refuse("backups need a target", "add --to URL --secrets FILE; see `help policy create`");
+  policy.set_tests(true);
+  // It has the VMs of all tenants, and this target may be one tenant's own.
+  policy.set_with_state(policy.tenant() == default_tenant || policy.tenant() == "*");
+  return read_keep("7d,4w,6m", policy);
+}
+
+tl::expected<pb::Command, error> change_of(const invocation& i) {
+  pb::Command command;
+  const bool is_new = i.spec->verb == "create";
+  auto& change = *(is_new ? command.mutable_policy_create() : command.mutable_policy_set());
+  auto& policy = *change.mutable_policy();
+  auto ok = check_policy_name(i);
+  if (ok && is_new) ok = begin_policy(i, policy);
+  if (ok) ok = read_flags(i, change);
+  if (!ok) return tl::unexpected(ok.error());
+  policy.set_name(i.args[0]);
+  if (i.has("--pause") && i.has("--resume"))
+    return refuse("--pause and --resume contradict each other");
+  if (i.has("--pause") || i.has("--resume")) change.add_fields(P::kPausedFieldNumber);
+  policy.set_paused(i.has("--pause"));
+  if (change.fields().empty() && !i.has("--secrets"))
+    return refuse("no change is given", "such as --at 03:00 or --pause; see `help policy set`");
+  return command;
+}
+
+result change_policy(const invocation& i, const request_context& c) {
+  return change_of(i).map([&](pb::Command made) { return propose(frame_kind::command, made, c); });
+}
+
+result about_policy(const invocation& i, const request_context& c) {
+  if (auto ok = check_policy_name(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  if (i.spec->verb == "run")
+    command.mutable_policy_run()->set_name(i.args[0]);
+  else
+    command.set_policy_delete(i.args[0]);
+  return propose(frame_kind::command, command, c);
+}
+
+result forget_target(const invocation& i, const request_context& c) {
+  return check_target_url(i.arg(0)).map([&](const backup_target& place) {
+    pb::Command command;
+    command.set_policy_forget(place.url);
+    return propose(frame_kind::command, command, c);
+  });
+}
+
+result list_policies(const invocation& i, const request_context& c) {
+  pb::Query query;
+  query.mutable_policy_list()->set_tenant(i.value("--tenant").value_or(""));
+  return ask(query, i, c);
+}
+
+result show_policy(const invocation& i, const request_context& c) {
+  if (auto ok = check_policy_name(i); !ok) return tl::unexpected(ok.error());
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  auto& wanted = *query.mutable_policy_show();
+  wanted.set_name(i.args[0]);
+  wanted.set_limit(*most);
+  wanted.set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- procedures
+
+/// What the procedures here have in common: they end with the command of their plan.
+class before_command : public procedure {
+ protected:
+  explicit before_command(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  [[nodiscard]] request_context context(task_clock now) const {
+    return {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_};
+  }
+
+  invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+};
+
+/// A wrong passphrase or a folder that is not there shows now, and not in the first night.
+class first_contact final : public before_command {
+ public:
+  explicit first_contact(const procedure_plan& plan)
+      : before_command(plan), errand_(plan.timeout_ms) {}
+
+  task::step start(task_clock now) override {
+    auto made = change_of(inv_);
+    if (!made) return finish_with(made.error());
+    command_ = std::move(*made);
+    pb::Query query;
+    query.mutable_policy_list();
+    return send_one(ask(query, inv_, context(now)));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    if (is_proposed_) return finish_with(result_of(r));
+    if (which == 0) {
+      auto got = result_of(r);
+      return got.ok() ? contact(got.answer->policies(), now) : finish_with(std::move(got));
+    }
+    if (auto next = errand_.on_reply(r)) return std::move(*next);
+    return errand_.end().ok() ? propose_it(now) : finish_with(errand_.end());
+  }
+
+  task::step on_timer(task_clock /*now*/) override { return errand_.on_timer(); }
+
+ private:
+  task::step contact(const pb::PolicyItems& known, task_clock now) {
+    const bool is_new = command_.has_policy_create();
+    const auto own = std::ranges::find(known.items(), inv_.args[0], &P::name);
+    // The cluster will say what is wrong, and nothing is made on the target.
+    if ((own == known.items().end()) != is_new) return propose_it(now);
+    if (!is_new && own->action() != P::BACKUP)
+      return finish_with(refuse("--to and --secrets are only for backups").value());
+    if (!inv_.has("--to")) inv_.flags["--to"] = {own->url()};
+    const auto target = target_of(inv_, "--to");
+    if (!target) return finish_with(target.error());
+    const bool is_known = std::ranges::count(known.items(), target->url(), &P::url) != 0 ||
+                          std::ranges::count(known.idle_targets(), target->url()) != 0;
+    if (!is_known && !inv_.has("--secrets"))
+      return finish_with(
+          refuse("the cluster does not have the secrets of this target",
+                 "add --secrets FILE with the line RESTIC_PASSWORD=..., or --secrets -")
+              .value());
+    auto& change = *(is_new ? command_.mutable_policy_create() : command_.mutable_policy_set());
+    change.set_secrets(target->secrets());
+    pb::StoreErrand errand;
+    *errand.mutable_target() = *target;
+    // A target that was in use and is empty now is not mounted.
+    errand.mutable_contact()->set_may_create(!is_known);
+    return errand_.start(std::move(errand));
+  }
+
+  task::step propose_it(task_clock now) {
+    is_proposed_ = true;
+    return send_one(propose(frame_kind::command, command_, context(now)));
+  }
+
+  pb::Command command_;
+  store_errand errand_;
+  bool is_proposed_ = false;
+};
+
+class forgetting final : public before_command {
+ public:
+  explicit forgetting(const procedure_plan& plan) : before_command(plan) {}
+
+  task::step start(task_clock now) override {
+    if (const auto whole = forget_target(inv_, context(now)); !whole)
+      return finish_with(whole.error());
+    return {.what = task::step::kind::ask,
+            .question = "Without its passphrase the backups there are lost. Forget it?"};
+  }
+  task::step on_choice(bool agreed, task_clock now) override {
+    return agreed ? send_one(forget_target(inv_, context(now)))
+                  : finish_with(make_error(errc::cancelled, "nothing was done"));
+  }
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    return finish_with(result_of(r));
+  }
+};
+
+std::unique_ptr<procedure> make_contact(const procedure_plan& plan) {
+  if (!plan.inv.has("--to") && !plan.inv.has("--secrets")) return nullptr;
+  return std::make_unique<first_contact>(plan);
+}
+
+std::unique_ptr<procedure> make_forgetting(const procedure_plan& plan) {
+  if (plan.who != asker::person || plan.inv.has("--yes")) return nullptr;
+  return std::make_unique<forgetting>(plan);
+}
+
+}  // namespace
+
+const noun& policy_noun() {
+  static const noun all{
+      .commands = {{"policy", "create", new_policy_arg, policy_create_flags,
+                    "back up, snapshot, start or stop VMs by the clock",
+                    "policy create nightly --label env=prod --to /mnt/backups --secrets FILE",
+                    action::request, change_policy, make_contact},
+                   {"policy", "set", policy_arg, policy_set_flags,
+                    "change a policy, pause it, or give it its secrets",
+                    "policy set nightly --keep 14d,6m", action::request, change_policy,
+                    make_contact},
+                   {"policy", "show", policy_arg, policy_show_flags,
+                    "show a policy, and how each of its VMs stands", "policy show nightly",
+                    action::request, show_policy},
+                   {"policy", "list", no_args, policy_list_flags,
+                    "list all policies, and what is wrong", "policy list", action::request,
+                    list_policies},
+                   {"policy", "run", policy_arg, no_flags, "do now what a policy does at its time",
+                    "policy run nightly", action::request, about_policy},
+                   {"policy", "delete", policy_arg, no_flags,
+                    "delete a policy; its backups and snapshots stay", "policy delete nightly",
+                    action::request, about_policy},
+                   {"policy", "forget", target_arg, forget_flags,
+                    "forget the secrets of a target that no policy has",
+                    "policy forget /mnt/backups", action::request, forget_target, make_forgetting}},
+      .views = {policy_answers()}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,364 @@
+// Policies, and what they have done for a VM, as people and programs see them. See policy.hpp.
+#include <algorithm>
+#include <array>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "messages/domain/run_limit.hpp"
+#include "runtime/base/text/calendar.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/policy.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using P = pb::Policy;
+
+template <std::size_t N>
+std::string word_at(const std::array<std::string_view, N>& words, int place) {
+  const auto at = static_cast<std::size_t>(place);
+  return std::string{at < N ? words[at] : "unknown"};
+}
+std::string action_word(P::Action a) {
+  return word_at<4>({"backup", "snapshot", "start", "stop"}, a);
+}
+std::string standing_word(const pb::Cover& c) {
+  return word_at<4>({"never", "good", "failing", "late"}, c.standing());
+}
+bool keeps_some(P::Action a) { return a == P::BACKUP || a == P::SNAPSHOT; }
+
+void append(std::string& to, std::string_view between, const std::string& more) {
+  if (!to.empty() && !more.empty()) to += between;
+  to += more;
+}
+
+// ---------------------------------------------------------------- as the flags take them
+
+std::string time_of_day(const P& p) {
+  const auto two = [](std::uint32_t n) { return (n < 10 ? "0" : "") + std::to_string(n); };
+  return two(p.minute() / 60) + ":" + two(p.minute() % 60);
+}
+
+/// "mon-fri", "sat,sun", "daily".
+std::string days_text(const P& p) {
+  constexpr std::array<const char*, 7> days{"mon", "tue", "wed", "thu", "fri", "sat", "sun"};
+  const auto has = [&](unsigned day) {
+    return day < days.size() && (p.weekdays() >> day & 1U) != 0;
+  };
+  std::string out;
+  for (unsigned day = 0; day < days.size(); ++day) {
+    if (!has(day)) continue;
+    append(out, ",", days[day]);
+    if (!has(day + 1) || !has(day + 2)) continue;
+    while (has(day + 1)) ++day;
+    append(out, "-", days[day]);
+  }
+  return out.empty() ? "daily" : out;
+}
+
+std::string keep_text(const pb::KeepRules& keep) {
+  std::string out;
+  const auto add = [&](std::uint32_t n, const char* unit) {
+    if (n != 0) append(out, ",", std::to_string(n) + unit);
+  };
+  add(keep.last(), "");
+  add(keep.days(), "d");
+  add(keep.weeks(), "w");
+  add(keep.months(), "m");
+  add(keep.years(), "y");
+  return out;
+}
+
+std::vector<std::string> selector_texts(const P& p) {
+  std::vector<std::string> out;
+  out.reserve(static_cast<std::size_t>(p.labels_size()));
+  for (const auto& label : p.labels()) {
+    pb::Constraint same;
+    same.set_key(label.key());
+    same.set_value(label.value());
+    same.set_exists(label.exists());
+    same.set_negate(label.negate());
+    out.push_back(constraint_text(same));
+  }
+  return out;
+}
+
+// ---------------------------------------------------------------- text
+
+/// "env=prod", "web, db of shop", "all VMs of all tenants".
+std::string choice_text(const P& p) {
+  std::string out;
+  for (const auto& vm : p.vms()) append(out, ", ", vm);
+  for (const auto& label : selector_texts(p)) append(out, " ", printable(label));
+  if (out.empty()) out = "all VMs";
+  if (p.tenant() == default_tenant) return out;
+  return out + (p.tenant() == "*" ? " of all tenants" : " of " + p.tenant());
+}
+
+std::string when_text(const P& p) {
+  return (p.weekdays() == 0 ? "" : days_text(p) + " ") + time_of_day(p) + " " + printable(p.zone());
+}
+
+std::string next_text(const P& p) {
+  if (p.paused()) return "paused";
+  return p.next_ms() == 0 ? "-" : calendar::local_text(p.zone(), p.next_ms());
+}
+
+/// "40 good, 1 late".
+std::string counts_text(const P& p) {
+  if (!keeps_some(p.action())) return {};
+  std::string out;
+  const auto add = [&](std::uint64_t n, const char* what) {
+    if (n != 0) append(out, ", ", std::to_string(n) + what);
+  };
+  add(p.counts().good(), " good");
+  add(p.counts().never(), " not yet");
+  add(p.counts().failing(), " failing");
+  add(p.counts().late(), " late");
+  add(p.counts().failed_tests(), " failed the test");
+  add(p.counts().owed(), " to do");
+  return out.empty() ? "none" : out;
+}
+
+std::string subject_of(const pb::Cover& c) {
+  return c.vm_id() == 0 ? "the cluster's state" : shown_name(c.tenant(), c.vm());
+}
+
+/// What is wrong with it, what is being done, and what comes next; empty: nothing is to be said.
+std::string remark_of(const pb::Cover& c, const node_names& names) {
+  std::string out = printable(c.trouble().empty() ? c.warning() : c.trouble());
+  if (c.has_running())
+    append(out, "; ",
+           (c.running().kind() == pb::Run::TEST ? "being tested on node " : "running on node ") +
+               names.of(c.running().node()));
+  else if (c.owed() && c.retry_ms() != 0 && !c.has_waits())
+    append(out, "; ", "next attempt " + format_utc(c.retry_ms()));
+  else if ((c.owed() || c.asked() != 0) && !c.has_waits())
+    append(out, "; ", "waits for its turn");
+  return out;
+}
+
+/// "late since T; last good T; why".
+std::string cover_text(const pb::Cover& c, const node_names& names) {
+  std::string out;
+  if (c.standing() == pb::Cover::LATE) out = "LATE since " + format_utc(c.late_ms());
+  if (c.standing() == pb::Cover::FAILING) out = "FAILING";
+  append(out, "; ", c.good_ms() == 0 ? "none yet" : "last good " + format_utc(c.good_ms()));
+  append(out, "; ", remark_of(c, names));
+  return out;
+}
+
+std::string test_text(const pb::Cover& c) {
+  std::string out;
+  if (c.has_test())
+    out = c.test().verdict() == pb::BackupTest::PASSED ? "passed " + format_utc(c.test().time_ms())
+                                                       : "FAILED " + format_utc(c.test().time_ms());
+  if (c.has_untried())
+    append(
+        out, "; ",
+        "not tried " + format_utc(c.untried().time_ms()) + ": " + printable(c.untried().reason()));
+  return out;
+}
+
+/// A misspelt name or label is no error, since the VM may come later.
+std::string missing_text(const P& p) {
+  if (!keeps_some(p.action()) || p.has_sweep()) return {};
+  const auto& n = p.counts();
+  const auto taken = n.never() + n.good() + n.failing() + n.late();
+  const auto named = std::set<std::string>(p.vms().begin(), p.vms().end()).size();
+  if (taken == 0) return p.name() + " takes no VM: check its labels, names and tenant\n";
+  if (taken >= named) return {};
+  return p.name() + " takes only " + std::to_string(taken) + " of the " + std::to_string(named) +
+         " VMs that it names\n";
+}
+
+/// A line for each thing that somebody has to see to.
+std::string warnings_of(const P& p) {
+  std::string out = missing_text(p);
+  if (p.lacks_secrets())
+    out += p.name() + " waits for its secrets: `policy set " + p.name() + " --secrets FILE`\n";
+  if (p.zone_unknown())
+    out += p.name() + " goes by UTC: the leader does not know the zone " + printable(p.zone()) +
+           "; update its package tzdata\n";
+  return out;
+}
+
+std::string policies_text(const pb::PolicyItems& all, const node_names& names) {
+  text_table table({"POLICY", "DOES", "WHEN", "NEXT", "VMS"});
+  std::string below;
+  for (const auto& p : all.items()) {
+    table.add({p.name(), action_word(p.action()), when_text(p), next_text(p),
+               keeps_some(p.action()) ? counts_text(p) : choice_text(p)});
+    below += warnings_of(p);
+    if (p.lacks_secrets()) continue;
+    if (p.state().standing() >= pb::Cover::FAILING)
+      below += p.name() + ", " + subject_of(p.state()) + ": " + cover_text(p.state(), names) + "\n";
+    for (const auto& c : p.covers())
+      below += p.name() + ", " + subject_of(c) + ": " + cover_text(c, names) + "\n";
+    if (p.counts().failing() + p.counts().late() > static_cast<std::uint64_t>(p.covers_size()))
+      below += "`policy show " + p.name() + "` has the others\n";
+  }
+  for (const auto& url : all.idle_targets())
+    below += "no policy has " + printable(url) + "; the cluster keeps its secrets\n";
+  return (table.empty() ? "no policies\n" : table.str()) + (below.empty() ? "" : "\n" + below);
+}
+
+std::string policy_text(const pb::PolicyItems& page, const node_names& names) {
+  const auto& p = page.items(0);
+  text_fields f;
+  f.add("policy", p.name());
+  f.add("does", action_word(p.action()));
+  f.add("takes", choice_text(p));
+  f.add("when", when_text(p));
+  f.add("last", p.due_ms() == 0 ? "" : calendar::local_text(p.zone(), p.due_ms()));
+  f.add("next", next_text(p));
+  f.add("keeps", keep_text(p.keep()));
+  f.add("target", printable(p.url()));
+  f.add("upload",
+        p.upload_kib() == 0
+            ? ""
+            : "at most " + format_size(std::uint64_t{p.upload_kib()} * 1024) + " a second");
+  if (keeps_some(p.action()))
+    f.add("time limit", run_limit::text_of(run_limit::seconds_of(p)) + " for each VM");
+  if (p.action() == P::BACKUP) {
+    f.add("test", !p.tests()           ? "off"
+                  : p.expect().empty() ? "one VM each time"
+                                       : "one VM each time, until " + printable(p.expect()));
+    f.add("cluster state", p.has_state() ? cover_text(p.state(), names) : "off");
+  }
+  f.add("VMs", counts_text(p));
+  text_table table({"VM", "STATE", "LAST GOOD", "TEST", "NOTE"});
+  for (const auto& c : p.covers())
+    table.add({subject_of(c), standing_word(c), format_utc(c.good_ms()),
+               !c.has_test()                                  ? "-"
+               : c.test().verdict() == pb::BackupTest::PASSED ? "passed"
+                                                              : "failed",
+               remark_of(c, names)});
+  return f.str() + warnings_of(p) + (table.empty() ? "" : "\n" + table.str()) +
+         more_text(page.truncated(), page.next());
+}
+
+std::string changed_text(const P& p, const invocation& inv) {
+  if (inv.spec->verb == "run")
+    return p.name() + " runs now: " +
+           (keeps_some(p.action()) ? "`policy show " + p.name() + "`" : "`vm list`") +
+           " says how far it is\n";
+  std::string out = p.name() + ": " + action_word(p.action()) + " of " + choice_text(p) + ", " +
+                    (p.weekdays() == 0 ? "daily " : "") + when_text(p);
+  if (keeps_some(p.action())) out += ", keeps " + keep_text(p.keep());
+  out += p.paused() ? "; paused\n" : "\n";
+  if (inv.spec->verb == "create" && p.action() == P::BACKUP)
+    out +=
+        "Who loses the passphrase loses the backups: keep it outside the cluster.\n`policy run " +
+        p.name() + "` makes the first ones now.\n";
+  return out;
+}
+
+// ---------------------------------------------------------------- JSON
+
+json test_json(const pb::BackupTest& t) {
+  return {{"result", word_at<3>({"not_tried", "passed", "failed"}, t.verdict())},
+          {"time_ms", t.time_ms()},
+          {"taken_ms", t.taken_ms()},
+          {"reason", t.reason()}};
+}
+
+json cover_json(const pb::Cover& c) {
+  return {{"policy", c.policy()},
+          {"do", action_word(c.action())},
+          {"tenant", c.tenant()},
+          {"vm", c.vm()},
+          {"state", keeps_some(c.action()) ? standing_word(c) : ""},
+          {"good_ms", c.good_ms()},
+          {"late_ms", c.late_ms()},
+          {"trouble", c.trouble()},
+          {"warning", c.warning()},
+          {"owed", c.owed() || c.asked() != 0},
+          {"retry_ms", c.retry_ms()},
+          {"running_on", c.running().node()},
+          {"bytes", c.bytes()},
+          {"test", c.has_test() ? test_json(c.test()) : json(nullptr)},
+          {"later_test", c.has_untried() ? test_json(c.untried()) : json(nullptr)}};
+}
+
+json covers_json(const google::protobuf::RepeatedPtrField<pb::Cover>& covers) {
+  json out = json::array();
+  for (const auto& c : covers) out.push_back(cover_json(c));
+  return out;
+}
+
+json policy_json(const P& p) {
+  const auto& n = p.counts();
+  return {{"name", p.name()},
+          {"tenant", p.tenant()},
+          {"do", action_word(p.action())},
+          {"labels", json(selector_texts(p))},
+          {"vms", json(std::vector(p.vms().begin(), p.vms().end()))},
+          {"at", time_of_day(p)},
+          {"on", days_text(p)},
+          {"zone", p.zone()},
+          {"keep", keep_text(p.keep())},
+          {"to", p.url()},
+          {"limit_upload_bytes", std::uint64_t{p.upload_kib()} * 1024},
+          {"time_limit_seconds", keeps_some(p.action()) ? run_limit::seconds_of(p) : 0U},
+          {"tests", p.tests()},
+          {"expect", p.expect()},
+          {"paused", p.paused()},
+          {"lacks_secrets", p.lacks_secrets()},
+          {"last_ms", p.due_ms()},
+          {"next_ms", p.next_ms()},
+          {"counts",
+           {{"good", n.good()},
+            {"never", n.never()},
+            {"failing", n.failing()},
+            {"late", n.late()},
+            {"failed_tests", n.failed_tests()},
+            {"owed", n.owed()}}},
+          {"with_cluster_state", p.with_state()},
+          {"cluster_state", p.has_state() ? cover_json(p.state()) : json(nullptr)},
+          {"covers", covers_json(p.covers())}};
+}
+
+}  // namespace
+
+view policy_answers() {
+  return {pb::Answer::kPoliciesFieldNumber,
+          [](const command_result& r, const invocation& inv, std::size_t) {
+            const auto& all = r.answer->policies();
+            if (inv.spec->verb == "list" || all.items_size() != 1)
+              return policies_text(all, inv.names());
+            return inv.spec->verb == "show" ? policy_text(all, inv.names())
+                                            : changed_text(all.items(0), inv);
+          },
+          [](const command_result& r, const invocation* inv) {
+            const auto& all = r.answer->policies();
+            if (inv == nullptr || inv->spec->verb == "list" || all.items_size() != 1) {
+              auto out = list_json("policies", all.items(), policy_json);
+              out["idle_targets"] =
+                  std::vector(all.idle_targets().begin(), all.idle_targets().end());
+              return out;
+            }
+            auto out = policy_json(all.items(0));
+            out["truncated"] = all.truncated();
+            out["next"] = all.next();
+            return out;
+          }};
+}
+
+void add_policies(const pb::Vm& vm, const node_names& names, text_fields& f) {
+  for (const auto& c : vm.policies()) {
+    if (!keeps_some(c.action())) {
+      f.add(c.action() == P::START ? "started by" : "stopped by", "policy " + c.policy());
+      continue;
+    }
+    f.add(action_word(c.action()), "by " + c.policy() + ": " + cover_text(c, names));
+    f.add("backup test", test_text(c));
+  }
+}
+
+json policies_json(const pb::Vm& vm) { return covers_json(vm.policies()); }
+
+}  // namespace blixard::repl

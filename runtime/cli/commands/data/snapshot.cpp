@@ -1,0 +1,243 @@
+// Snapshots of VMs: images that were taken of one. Grammar, requests, answers.
+#include <algorithm>
+#include <array>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/image.hpp"
+#include "runtime/cli/commands/vm/warm.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array vm_and_name{
+    arg_spec{.name = "VM", .kind = completes::vm},
+    arg_spec{.name = "SNAPSHOT", .kind = completes::name, .optional = true}};
+constexpr std::array name_arg{
+    arg_spec{.name = "SNAPSHOT", .kind = completes::listed, .choices = "snapshot"}};
+constexpr std::array snapshot_flags{tenant};
+constexpr std::array snapshot_create_flags{
+    flag_spec{.name = "--memory",
+              .help = "also the running guest's memory, for warm starts; copies share its secrets"},
+    tenant, time_limit};
+constexpr std::array snapshot_restore_flags{
+    flag_spec{.name = "--cold", .help = "boot, although the snapshot has the guest's memory"},
+    tenant};
+constexpr std::uint32_t memory_level = 2;
+constexpr std::array snapshot_list_flags{limit, after, stale};
+
+/// As the cluster knows it.
+tl::expected<std::string, error> whole_name(const invocation& i, std::string_view name) {
+  if (is_dns_label(name)) return std::string{name};
+  if (const auto with_vm = snapshot_meant(i, name)) return with_vm->text();
+  return refuse(build::quoted(name) + " is not a name", label_hint(name));
+}
+
+/// Which snapshot, of which VM.
+struct wanted_snapshot {
+  std::string tenant;
+  std::string vm;
+  std::string name;
+};
+
+/// "VM SNAPSHOT", or "VM@SNAPSHOT", of which each VM may have one of that name.
+tl::expected<wanted_snapshot, error> snapshot_named_in(const invocation& i) {
+  if (i.args.size() > 1) {
+    const auto name = check_vm(i).and_then([&] { return whole_name(i, i.arg(1)); });
+    if (!name) return tl::unexpected(name.error());
+    // A memory is for one tenant, so its name is none of the whole cluster's.
+    if (i.has("--memory") && is_dns_label(*name))
+      return wanted_snapshot{tenant_of(i), i.args[0],
+                             snapshot_name{tenant_of(i), i.args[0], *name}.text()};
+    return wanted_snapshot{tenant_of(i), i.args[0], *name};
+  }
+  const auto whole = snapshot_meant(i, i.arg(0));
+  if (!whole)
+    return refuse(build::quoted(i.arg(0)) + " names no snapshot of a VM",
+                  "name the VM too, such as web@before-update");
+  if (i.has("--tenant") && whole->tenant != tenant_of(i))
+    return refuse(build::quoted(i.arg(0)) + " is not a snapshot of tenant " + tenant_of(i),
+                  "leave out --tenant, or the tenant in the name");
+  return wanted_snapshot{whole->tenant, whole->vm, whole->text()};
+}
+
+/// The procedure does it; this checks what was typed.
+result create_snapshot(const invocation& i, const request_context& c) {
+  const auto wanted = snapshot_named_in(i);
+  if (!wanted) return tl::unexpected(wanted.error());
+  pb::Query query;
+  auto& take = *query.mutable_job_start()->mutable_snapshot();
+  take.set_tenant(wanted->tenant);
+  take.set_vm(wanted->vm);
+  take.set_name(wanted->name);
+  take.set_memory(i.has("--memory"));
+  return make_request(frame_kind::local, query, c);
+}
+
+class snapshot_create final : public procedure {
+ public:
+  explicit snapshot_create(const procedure_plan& plan)
+      : inv_(plan.inv),
+        timeout_ms_(plan.timeout_ms),
+        wanted_(snapshot_named_in(plan.inv)),
+        job_("snapshot " + plan.inv.args.back(), timeout_ms_) {}
+
+  task::step start(task_clock /*now*/) override {
+    if (!wanted_) return finish_with(wanted_.error());
+    // A node of an earlier release would leave the memory out, without a word.
+    return asks_level_ ? send_one(local_status(timeout_ms_)) : look_for_name();
+  }
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t which) override {
+    if (asks_level_ && which == 0) {
+      auto status = result_of(r);
+      if (!status.ok()) return finish_with(std::move(status));
+      return status.answer->status().level() < memory_level ? finish_with(members_are_older())
+                                                            : look_for_name();
+    }
+    if (which > (asks_level_ ? 1U : 0U)) {
+      auto next = job_.on_reply(r);
+      return next ? std::move(*next) : finish_with(job_.end());
+    }
+    auto got = result_of(r);
+    if (got.ok())
+      return finish_with(result_of(make_error(
+          errc::already_exists, "image '" + wanted_->name + "' already exists",
+          !is_dns_label(wanted_->name) ? "choose another name, or delete that one first"
+                                       : "`snapshot create " + wanted_->vm + "@" + wanted_->name +
+                                             "` uses that name for this VM only")));
+    if (got.failure.code != errc::not_found) return finish_with(std::move(got));
+    pb::JobStart what;
+    what.set_lasts(true);
+    auto& take = *what.mutable_snapshot();
+    take.set_tenant(wanted_->tenant);
+    take.set_vm(wanted_->vm);
+    take.set_name(wanted_->name);
+    take.set_memory(inv_.has("--memory"));
+    return job_.start(std::move(what), {});
+  }
+  task::step on_timer(task_clock /*now*/) override { return job_.on_timer(); }
+  std::vector<request> last_words() override { return job_.last_words(); }
+  [[nodiscard]] std::string what_goes_on() const override { return job_.what_goes_on(); }
+
+ private:
+  [[nodiscard]] task::step look_for_name() const {
+    pb::Query q;
+    q.set_image_show(wanted_->name);
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    return send_one(make_request(frame_kind::query, q, c));
+  }
+
+  const invocation inv_;
+  const bool asks_level_ = inv_.has("--memory");
+  const std::uint32_t timeout_ms_;
+  const tl::expected<wanted_snapshot, error> wanted_;
+  node_job job_;
+};
+
+std::unique_ptr<procedure> make_create(const procedure_plan& plan) {
+  return within_time_limit(plan, std::make_unique<snapshot_create>(plan));
+}
+
+result restore(const invocation& i, const request_context& c) {
+  const auto wanted = snapshot_named_in(i);
+  if (!wanted) return tl::unexpected(wanted.error());
+  pb::Command command;
+  auto& restored = *command.mutable_snapshot_restore();
+  restored.set_tenant(wanted->tenant);
+  restored.set_vm(wanted->vm);
+  restored.set_image(wanted->name);
+  restored.set_cold(i.has("--cold"));
+  return propose(frame_kind::command, command, c);
+}
+
+result delete_snapshot(const invocation& i, const request_context& c) {
+  const auto name = whole_name(i, i.arg(0));
+  if (!name) return tl::unexpected(name.error());
+  pb::Command command;
+  command.set_image_delete(*name);
+  return propose(frame_kind::command, command, c);
+}
+
+result list_snapshots(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_image_list()->set_limit(*most);
+  query.mutable_image_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+std::vector<pb::Image> snapshots_in(const pb::ImageItems& images) {
+  std::vector<pb::Image> out;
+  std::ranges::copy_if(images.items(), std::back_inserter(out), &pb::Image::has_source);
+  return out;
+}
+
+std::string snapshots_text(const pb::ImageItems& images, const node_names& names) {
+  const auto snapshots = snapshots_in(images);
+  if (snapshots.empty()) return "no snapshots\n" + more_text(images.truncated(), images.next());
+  const bool some_memory = std::ranges::any_of(snapshots, &pb::Image::has_memory);
+  constexpr std::ptrdiff_t memory_column = 4;
+  std::vector<std::string> titles{"SNAPSHOT", "VM", "TAKEN", ">DISK", "FROZEN", "NODES"};
+  if (some_memory) titles.insert(titles.begin() + memory_column, ">MEMORY");
+  text_table table(std::move(titles));
+  for (const auto& one : snapshots) {
+    std::vector<std::string> cells{
+        one.name(),
+        shown_name(one.source().tenant(), one.source().vm()),
+        format_utc(one.created_ms()),
+        format_size(one.files(0).disk_bytes()),
+        dash_if(one.has_memory(), one.source().frozen() ? "yes" : "no"),
+        dash_if(one.files(0).nodes().empty(), names.of(one.files(0).nodes()))};
+    if (some_memory)
+      cells.insert(cells.begin() + memory_column,
+                   dash_if(!one.has_memory(), format_size(one.memory().memory_bytes())));
+    table.add(std::move(cells));
+  }
+  return table.str() + more_text(images.truncated(), images.next());
+}
+
+}  // namespace
+
+const noun& snapshot_noun() {
+  static const noun all{
+      .commands = {{"snapshot", "create", vm_and_name, snapshot_create_flags,
+                    "keep a VM's disks as they are now; also an image for new VMs",
+                    "snapshot create web@before-update", action::request, create_snapshot,
+                    make_create},
+                   {"snapshot", "list", no_args, snapshot_list_flags, "list all snapshots",
+                    "snapshot list", action::request, list_snapshots},
+                   {"snapshot", "restore", vm_and_name, snapshot_restore_flags,
+                    "replace the disks of a stopped VM by those of a snapshot",
+                    "snapshot restore web@before-update", action::request, restore},
+                   {"snapshot", "delete", name_arg, snapshot_flags,
+                    "delete a snapshot that no VM uses", "snapshot delete web@before-update",
+                    action::request, delete_snapshot}},
+      .views = {{pb::Answer::kImagesFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t) {
+                   const auto& images = r.answer->images();
+                   const bool is_new = inv.spec->verb == "create" && images.items_size() == 1;
+                   return snapshots_text(images, inv.names()) +
+                          (is_new ? template_advice(images.items(0)) : "");
+                 },
+                 [](const command_result& r, const invocation* inv) {
+                   const auto snapshots = snapshots_in(r.answer->images());
+                   if (inv != nullptr && inv->spec->verb == "create" && snapshots.size() == 1)
+                     return image_json(snapshots[0]);
+                   return page_json("snapshots", snapshots, image_json,
+                                    r.answer->images().truncated(), r.answer->images().next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

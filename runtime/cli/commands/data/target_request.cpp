@@ -1,0 +1,97 @@
+#include "runtime/cli/commands/data/target_request.hpp"
+
+#include <unistd.h>
+
+#include <utility>
+
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/input_file.hpp"
+#include "runtime/base/os/secret_prompt.hpp"
+#include "runtime/base/text/backup_target.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t errand_pause_ms = 100;
+constexpr int errand_lost_max = 30;
+
+/// As a file would have them. A passphrase that may become that of a new target is asked twice.
+tl::expected<std::string, error> typed_secrets(const backup_target& place, bool may_be_new) {
+  if (place.is == backup_target::kind::sftp)
+    return build::refuse("a private key cannot be typed", "name a file, or give it through a pipe");
+  std::string out;
+  const auto add = [&](const std::string& name, std::string_view question) {
+    auto line = ask_hidden_line(question);
+    out += name + "='" + line.value_or("") + "'\n";
+    return line;
+  };
+  const auto passphrase = add("RESTIC_PASSWORD", "passphrase (it is not shown): ");
+  const auto again = passphrase && may_be_new ? ask_hidden_line("the same again: ") : passphrase;
+  if (again && again != passphrase) return build::refuse("the two passphrases differ");
+  if (again &&
+      (place.is != backup_target::kind::s3 ||
+       (add("AWS_ACCESS_KEY_ID", "access key: ") && add("AWS_SECRET_ACCESS_KEY", "secret key: "))))
+    return out;
+  return build::refuse("nothing was done", {}, errc::cancelled);
+}
+
+tl::expected<std::string, error> secrets_in(const invocation& i, const std::string& name,
+                                            const backup_target& place) {
+  if (const auto carried = i.texts.find(name); carried != i.texts.end()) return carried->second;
+  if (name.starts_with("RESTIC_PASSWORD="))  // the next error would repeat it
+    return build::refuse("it takes a file, not the passphrase itself", "--secrets - asks for it");
+  const bool is_input = name == "-";
+  if (is_input && ::isatty(STDIN_FILENO) != 0) return typed_secrets(place, i.has("--to"));
+  const auto path = is_input ? "/dev/stdin" : expand_home(name, home_directory());
+  return read_named_file(path, target_secrets_max_bytes).map_error([&](const error& e) {
+    return make_error(errc::invalid_argument, path + ": " + e.message);
+  });
+}
+
+}  // namespace
+
+tl::expected<pb::BackupTarget, error> target_of(const invocation& i, std::string_view flag) {
+  const auto url = i.value(flag);
+  const auto file = i.value(secrets_flag.name);
+  pb::BackupTarget out;
+  if (!url && file) return build::refuse("--secrets needs " + std::string{flag});
+  if (!url) return out;
+  const auto place = check_target_url(*url);
+  if (!place) return build::at_flag(flag, place.error());
+  out.set_url(place->url);
+  if (!file) return out;
+  const auto secrets = secrets_in(i, *file, *place);
+  const auto whole = secrets.and_then([&](const auto& text) { return parse_target(*url, text); });
+  if (!whole) return build::at_flag(secrets_flag.name, whole.error());
+  out.set_secrets(*secrets);
+  return out;
+}
+
+task::step store_errand::start(pb::StoreErrand what) {
+  what.set_id(random_bits());
+  *question_.mutable_store_errand() = std::move(what);
+  return on_timer();
+}
+
+task::step store_errand::on_timer() const {
+  return send_one(ask_node(question_, on_, timeout_ms_));
+}
+
+std::optional<task::step> store_errand::on_reply(const reply& r) {
+  auto got = result_of(r);
+  const task::step wait{.what = task::step::kind::wait, .wait_ms = errand_pause_ms};
+  if (is_passing(got) && on_ && ++lost_ <= errand_lost_max) return wait;
+  if (!got.ok() || got.answer->store_report().ended()) {
+    end_ = std::move(got);
+    return std::nullopt;
+  }
+  lost_ = 0;
+  on_ = got.node;
+  question_.mutable_store_errand()->set_again(true);
+  return wait;
+}
+
+}  // namespace blixard::repl

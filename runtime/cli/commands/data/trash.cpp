@@ -1,0 +1,203 @@
+// VMs that were deleted and can be taken back: grammar, requests, answers.
+#include "messages/domain/trash.hpp"
+
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <vector>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array trash_list_flags{limit, after, stale};
+constexpr std::array trash_delete_flags{deleted_id, yes, tenant};
+
+checked name_deleted(const invocation& i, pb::TrashRef& which) {
+  if (auto ok = check_vm(i); !ok) return ok;
+  const auto id = number_flag(i, "--id", {.min = 1}, 0);
+  if (!id) return tl::unexpected(id.error());
+  which.set_tenant(tenant_of(i));
+  which.set_name(i.args[0]);
+  which.set_vm(*id);
+  return {};
+}
+
+result trash_delete(const invocation& i, const request_context& c) {
+  pb::Command command;
+  if (auto ok = name_deleted(i, *command.mutable_trash_delete()); !ok)
+    return tl::unexpected(ok.error());
+  return propose(frame_kind::command, command, c);
+}
+
+/// There is no way back from here: a person is asked.
+class trash_deletion final : public procedure {
+ public:
+  explicit trash_deletion(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock /*now*/) override {
+    if (const auto typed = trash_delete(inv_, {}); !typed) return finish_with(typed.error());
+    return {.what = task::step::kind::ask,
+            .question = "Delete " + inv_.args[0] + " for good, with its disks?"};
+  }
+  task::step on_choice(bool is_wanted, task_clock now) override {
+    if (!is_wanted) return finish_with(make_error(errc::cancelled, "nothing was done"));
+    return send_one(trash_delete(
+        inv_,
+        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
+  }
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    return finish_with(result_of(r));
+  }
+
+ private:
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+};
+
+std::unique_ptr<procedure> make_trash_deletion(const procedure_plan& plan) {
+  return asks_first(plan.inv, plan.who) ? std::make_unique<trash_deletion>(plan) : nullptr;
+}
+
+result trash_list(const invocation& i, const request_context& c) {
+  const auto most = limit_flag(i);
+  if (!most) return tl::unexpected(most.error());
+  pb::Query query;
+  query.mutable_trash_list()->set_limit(*most);
+  query.mutable_trash_list()->set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+/// "1 day", "36 hours", "90 seconds".
+std::string trash_period_text(std::uint32_t seconds) {
+  constexpr std::array<std::pair<std::uint32_t, const char*>, 4> units{
+      {{86'400, "day"}, {3'600, "hour"}, {60, "minute"}, {1, "second"}}};
+  const auto& unit =
+      *std::ranges::find_if(units, [seconds](const auto& u) { return seconds % u.first == 0; });
+  const auto count = seconds / unit.first;
+  return std::to_string(count) + " " + unit.second + (count == 1 ? "" : "s");
+}
+
+/// With a good copy of its disks.
+std::vector<std::uint64_t> homes_in_trash(const pb::DeletedVm& deleted) {
+  std::vector<std::uint64_t> out;
+  if (deleted.vm().disks().empty()) return out;
+  for (const auto& copy : deleted.vm().disks(0).copies())
+    if (is_good(copy)) out.push_back(copy.node());
+  return out;
+}
+
+/// The one that was deleted last comes first.
+std::vector<const pb::DeletedVm*> newest_first(const pb::TrashItems& trash) {
+  std::vector<const pb::DeletedVm*> out;
+  out.reserve(static_cast<std::size_t>(trash.items_size()));
+  for (const auto& deleted : trash.items()) out.push_back(&deleted);
+  std::ranges::stable_sort(out, std::greater{}, &pb::DeletedVm::deleted_index);
+  return out;
+}
+
+std::string trash_text(const pb::TrashItems& trash, const node_names& names) {
+  if (trash.items().empty()) return "the trash is empty\n";
+  text_table table({"VM", ">ID", ">DISK", "NODES", "DELETED", "BY", "KEPT UNTIL"});
+  for (const auto* deleted : newest_first(trash)) {
+    const auto& vm = deleted->vm();
+    std::string nodes;
+    for (const auto home : homes_in_trash(*deleted)) {
+      const bool is_ready = std::ranges::find(deleted->ready(), home) != deleted->ready().end();
+      nodes += (nodes.empty() ? "" : ", ") + names.of(home) + (is_ready ? "" : " (not found)");
+    }
+    const auto bytes = disk_bytes_of(vm.spec());
+    const auto until_ms = kept_until_ms(*deleted);
+    table.add({shown_name(vm.spec()), std::to_string(vm.id()),
+               dash_if(bytes == 0, format_size(bytes)), dash_if(nodes.empty(), nodes),
+               format_utc(deleted->deleted_ms()),
+               dash_if(vm.trashing().by().empty(), printable(vm.trashing().by())),
+               until_ms == 0 ? "deleted by hand" : format_utc(until_ms)});
+  }
+  return table.str() + more_text(trash.truncated(), trash.next());
+}
+
+json deleted_json(const pb::DeletedVm* deleted) {
+  const auto& vm = deleted->vm();
+  json attached = json::array();
+  for (const auto& disk : deleted->attached()) attached.push_back(disk.name());
+  const auto until_ms = kept_until_ms(*deleted);
+  return {{"name", vm.spec().name()},
+          {"tenant", vm.spec().tenant()},
+          {"id", vm.id()},
+          {"disk_bytes", disk_bytes_of(vm.spec())},
+          {"nodes", homes_in_trash(*deleted)},
+          {"ready", std::vector(deleted->ready().begin(), deleted->ready().end())},
+          {"attached", std::move(attached)},
+          {"deleted_ms", deleted->deleted_ms()},
+          {"by", vm.trashing().by()},
+          {"kept_until_ms", until_ms == 0 ? json(nullptr) : json(until_ms)}};
+}
+
+}  // namespace
+
+result build::vm_undelete(const invocation& i, const request_context& c) {
+  pb::Command command;
+  auto& undelete = *command.mutable_vm_undelete();
+  if (auto ok = name_deleted(i, *undelete.mutable_which()); !ok) return tl::unexpected(ok.error());
+  if (const auto name = i.value("--as")) {
+    if (!is_dns_label(*name))
+      return refuse("--as: " + build::quoted(*name) + " is not a name", label_hint(*name));
+    undelete.set_name(*name);
+  }
+  undelete.set_force(i.has("--force"));
+  return propose(frame_kind::command, command, c);
+}
+
+std::string way_back_text(const pb::Vm& vm) {
+  const auto goes = [](const pb::Disk& disk) { return disk.image().empty() && !disk.leaving(); };
+  if (!vm.has_trashing() || std::ranges::none_of(vm.disks(), goes)) return {};
+  return "; '" + command_about("vm undelete", vm.spec().tenant(), vm.spec().name()) +
+         "' takes it back for " + trash_period_text(vm.trashing().seconds());
+}
+
+std::string undeleted_text(const command_result& r, const node_names& names) {
+  const auto& vm = r.answer->vm();
+  std::string out = vm_line(vm, names);
+  for (const auto& event : vm.events())
+    if (event.index() == r.index.value()) out += printable(event.text()) + "\n";
+  return out + "'" + command_about("vm start", vm.spec().tenant(), vm.spec().name()) +
+         "' starts it\n";
+}
+
+const noun& trash_noun() {
+  static const noun all{
+      .commands = {{"trash", "list", no_args, trash_list_flags,
+                    "list deleted VMs that can be taken back", "trash list", action::request,
+                    trash_list},
+                   {"trash", "delete", deleted_vm_arg, trash_delete_flags,
+                    "delete a VM from the trash for good, with its disks", "trash delete db",
+                    action::request, trash_delete, make_trash_deletion}},
+      .views = {{pb::Answer::kTrashFieldNumber,
+                 [](const command_result& r, const invocation& inv, std::size_t) {
+                   return trash_text(r.answer->trash(), inv.names());
+                 },
+                 [](const command_result& r, const invocation*) {
+                   const auto& trash = r.answer->trash();
+                   return page_json("vms", newest_first(trash), deleted_json, trash.truncated(),
+                                    trash.next());
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

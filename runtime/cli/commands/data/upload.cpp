@@ -1,0 +1,190 @@
+#include "runtime/cli/commands/data/upload.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "messages/limits.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+// Small enough that both sides' heaps keep the memory for them: new pages cost more than the way.
+constexpr std::size_t piece_bytes = 256 * limits::KiB;
+constexpr int upload_window = 8;
+constexpr std::uint32_t try_again_ms = 1000;
+constexpr int tries_max = 30;
+constexpr std::uint64_t stat_block_bytes = 512;  // of st_blocks
+
+/// `offset`: of the part that is sent; several may be sent of one file.
+std::uint64_t upload_id(const std::string& path, const struct stat& info, std::uint64_t offset) {
+  const auto whole = std::filesystem::absolute(path).lexically_normal().string();
+  return hash_text(whole + '\0' + std::to_string(info.st_size) + '\0' +
+                   std::to_string(info.st_mtim.tv_sec) + '.' +
+                   std::to_string(info.st_mtim.tv_nsec)) +
+         offset;
+}
+
+void rename_in(std::string& text, const std::string& what, const std::string& to) {
+  for (auto at = text.find(what); at != std::string::npos; at = text.find(what, at + to.size()))
+    text.replace(at, what.size(), to);
+}
+
+}  // namespace
+
+tl::expected<void, error> upload::open(std::uint64_t offset, std::uint64_t bytes) {
+  is_part_ = true;
+  offset_ = offset;
+  size_ = bytes;
+  return open();
+}
+
+tl::expected<void, error> upload::open() {
+  const auto path = expand_home(path_, home_directory());
+  file_ = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
+  struct stat info {};
+  if (!file_ || ::fstat(file_.get(), &info) != 0)
+    return tl::unexpected(make_error(errno == ENOENT ? errc::not_found : errc::invalid_argument,
+                                     path + ": " + system_text()));
+  const bool is_device = is_part_ && S_ISBLK(info.st_mode);
+  if (!is_device && (!S_ISREG(info.st_mode) || info.st_size == 0))
+    return tl::unexpected(
+        make_error(errc::invalid_argument, path + " is empty, or not a regular file"));
+  if (!is_part_) size_ = static_cast<std::uint64_t>(info.st_size);
+  takes_ = std::min(size_, static_cast<std::uint64_t>(info.st_blocks) * stat_block_bytes);
+  // Nothing says when a device was written to: what an earlier try has sent may be old.
+  id_ = is_device ? random_bits() : upload_id(path, info, offset_);
+  return {};
+}
+
+void upload::open(archive_reader& from, std::uint64_t bytes) {
+  archive_ = &from;
+  size_ = takes_ = bytes;
+  id_ = random_bits();
+}
+
+task::step upload::start(node_id on, pb::Upload::Purpose purpose) {
+  on_ = on;
+  purpose_ = std::move(purpose);
+  return ask_how_far();
+}
+
+/// By a piece without data. What is there by then is not sent again, and what the node cannot take
+/// is not sent at all.
+task::step upload::ask_how_far() {
+  failed_.reset();
+  is_in_order_ = true;
+  sent_.reset();
+  ++under_way_;
+  pb::Query q;
+  q.mutable_upload()->set_id(id_);
+  q.mutable_upload()->set_total(size_);
+  q.mutable_upload()->set_takes(takes_);
+  *q.mutable_upload()->mutable_purpose() = purpose_;
+  return send_one(ask_node(q, on_, timeout_ms_));
+}
+
+std::optional<task::step> upload::finish(command_result r) {
+  end_ = in_words_of(std::move(r), path_);
+  return std::nullopt;
+}
+
+/// Several pieces are under way. The node takes each only where it is the next one: when one was
+/// lost, all behind it are, and it goes on from there when their answers have come.
+std::optional<task::step> upload::on_reply(const reply& r) {
+  auto got = result_of(r);
+  --under_way_;
+  if (got.ok()) {
+    const auto done = got.answer->job().done_bytes();
+    on_ = got.node;
+    tries_ = 0;
+    is_in_order_ = is_in_order_ && (!sent_ || done > done_);
+    done_ = done;
+    if (!sent_) sent_ = done;
+  } else if (!failed_) {
+    failed_ = got;
+  }
+  if (!failed_ && is_in_order_ && *sent_ < size_)
+    return archive_ != nullptr ? send_next() : send_more();
+  if (under_way_ > 0) return task::step{.what = task::step::kind::send};
+  if (failed_ && is_passing(*failed_) && ++tries_ <= tries_max)
+    return task::step{.what = task::step::kind::wait, .wait_ms = try_again_ms};
+  if (failed_) return finish(std::move(*failed_));
+  if (done_ == size_ && archive_ == nullptr && is_changed())
+    return finish(result_of(
+        make_error(errc::conflict, path_ + " was changed while it was uploaded", "try again")));
+  if (done_ < size_) return ask_how_far();
+  if (done_ > size_)
+    return finish(result_of(make_error(errc::conflict, path_ + " has become shorter")));
+  return finish(std::move(got));
+}
+
+bool upload::is_changed() const {
+  struct stat info {};
+  return ::fstat(file_.get(), &info) != 0 ||
+         (S_ISREG(info.st_mode) &&
+          upload_id(expand_home(path_, home_directory()), info, offset_) != id_);
+}
+
+request upload::piece_with(std::string data) {
+  pb::Query q;
+  auto& piece = *q.mutable_upload();
+  piece.set_id(id_);
+  piece.set_offset(*sent_);
+  *piece.mutable_purpose() = purpose_;
+  *sent_ += data.size();
+  piece.set_data(std::move(data));
+  ++under_way_;
+  return ask_node(q, on_, timeout_ms_);
+}
+
+task::step upload::send_next() {
+  if (*sent_ == taken_) {
+    auto piece = archive_->next(piece_bytes);
+    if (!piece) return finish_with(piece.error());
+    awaits_archive_ = !*piece;
+    if (awaits_archive_) return wait_for_stream();
+    held_ = std::move(**piece);
+    taken_ += held_.size();
+  }
+  if (*sent_ + held_.size() != taken_)
+    return finish_with(
+        make_error(errc::unavailable, "the node has lost a part of the upload", "try again"));
+  return send_one(piece_with(held_));
+}
+
+task::step upload::send_more() {
+  task::step out{.what = task::step::kind::send};
+  while (under_way_ < upload_window && *sent_ < size_) {
+    std::string data(std::min<std::uint64_t>(piece_bytes, size_ - *sent_), '\0');
+    const auto n =
+        ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(offset_ + *sent_));
+    if (n <= 0)
+      return finish_with(
+          make_error(errc::invalid_argument,
+                     path_ + ": " + (n == 0 ? std::string{"has become shorter"} : system_text())));
+    data.resize(static_cast<std::size_t>(n));
+    out.send.push_back(piece_with(std::move(data)));
+  }
+  out.progress = progress_text("uploading", subject_, done_, size_);
+  return out;
+}
+
+command_result in_words_of(command_result r, const std::string& path, const std::string& word) {
+  rename_in(r.failure.message, word, path);
+  // Commands have it in quotes, in which a shell finds no home directory.
+  auto quoted = expand_home(path, home_directory());
+  rename_in(quoted, "'", "'\\''");
+  rename_in(r.failure.hint, word, quoted);
+  return r;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,235 @@
+// `disk verify`: asks for a comparison of the copies, and looks at the disk until it has ended.
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/verification.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint64_t block_bytes = std::uint64_t{64} * 1024;
+
+std::string blocks_of(std::uint64_t n) {
+  return std::to_string(n) + (n == 1 ? " block" : " blocks") + " of 64 KiB";
+}
+
+/// "node 2 is equal to node 1", "node 2 differs from node 1 in 3 blocks of 64 KiB, ...".
+std::string finding_text(const pb::Verified& found, const pb::Verified::Copy& c,
+                         const node_names& names) {
+  const bool is_earlier = c.earlier_ms() != 0;
+  const auto from = "node " + names.of(is_earlier ? c.earlier_node() : found.node());
+  std::string out = "node " + names.of(c.node());
+  if (!is_flawed(c))
+    return out + " is equal to " + from + (found.unreadable() == 0 ? "" : " in all other blocks");
+  if (c.differing() != 0) {
+    out +=
+        " differs from " + from + " in " + (c.more() ? "at least " : "") + blocks_of(c.differing());
+    if (found.disks_size() == 1)
+      out += ", from byte " + std::to_string(c.first_block() * block_bytes) + " on";
+  }
+  if (c.unreadable() != 0)
+    out +=
+        (c.differing() != 0 ? ", and" : "") + (" cannot read all of " + blocks_of(c.unreadable()));
+  if (is_earlier)
+    return out + ", as found " + format_utc(c.earlier_ms()) + "; it was not in sync this time";
+  return out + (c.repaired() ? "; repaired with the data of " + from : "; nothing was overwritten");
+}
+
+/// A sentence each.
+std::vector<std::string> findings_of(const pb::NamedDisk& disk, const node_names& names) {
+  const auto& found = disk.verified();
+  std::vector<std::string> out;
+  if (found.unreadable() != 0)
+    out.push_back("node " + names.of(found.node()) + " cannot read all of " +
+                  blocks_of(found.unreadable()));
+  for (const auto& c : found.copies()) out.push_back(finding_text(found, c, names));
+  for (const auto& c : disk.disk().copies())
+    if (c.node() != found.node() &&
+        std::ranges::find(found.copies(), c.node(), &pb::Verified::Copy::node) ==
+            found.copies().end())
+      out.push_back("node " + names.of(c.node()) + " was not compared: it had no copy in sync");
+  return out;
+}
+
+std::string verify_progress_text(const pb::NamedDisk& disk) {
+  const auto& copies = disk.disk().copies();
+  if (std::ranges::count_if(copies, [](const auto& c) { return is_good(c); }) < 2)
+    return "waiting until another copy is in sync";
+  if (!disk.verifying().begun()) return "waiting for the node that runs " + disk.vm();
+  return std::to_string(disk.verifying().percent()) + " %";
+}
+
+/// Nothing says which of two copies is right.
+std::string way_to_repair(const pb::NamedDisk& disk, const node_names& names) {
+  const auto& found = disk.verified();
+  const auto about = [&](const char* command, const std::string& name) {
+    return "`" + command_about(command, tenant_of_disk(disk), name);
+  };
+  const auto repair = about("disk verify", disk.disk().name()) + " --repair`";
+  const auto other = std::ranges::find_if(found.copies(), is_flawed);
+  const auto& to = other == found.copies().end() ? found.copies(0) : *other;
+  // A guest that went on would remember what it has read from the other copy.
+  const auto move = about("vm move", disk.vm()) + " --to " + names.of(to.node()) + " --cold`";
+  if (found.unreadable() != 0) return move + ", then " + repair + ", writes these blocks anew";
+  if (to.differing() == 0) return repair + " writes these blocks anew";
+  const auto own = "node " + names.of(found.node());
+  if (is_outvoted(found))
+    return "the copy on " + own + " is probably the wrong one: " + move + ", then " + repair +
+           ", overwrites it";
+  return repair + " keeps the copy where the VM runs, which was " + own +
+         "; to keep that on node " + names.of(to.node()) + ", " + move + " first";
+}
+
+class verification final : public procedure {
+ public:
+  explicit verification(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline(now, timeout_ms_);
+    return send_one(build::disk_verify(
+        inv_,
+        {.now_ms = now.wall_ms, .client = op_.client, .seq = op_.seq, .timeout_ms = timeout_ms_}));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    const bool has_disk = got.ok() && got.answer->disks().items_size() == 1;
+    if (!has_disk) {
+      // A leader may be on its way.
+      const bool is_final = got.ok() || got.failure.code == errc::not_found ||
+                            got.failure.code == errc::permission_denied ||
+                            got.failure.code == errc::unauthenticated;
+      if (id_ == 0 || is_final || ++failures_ > failures_max) return finish_with(std::move(got));
+      return wait(now, {});
+    }
+    failures_ = 0;
+    const auto& disk = got.answer->disks().items(0);
+    if (id_ == 0) id_ = disk.verifying().id();
+    name_ = disk.disk().name();
+    if (disk.verified().id() >= id_) return finish_with(judged(got));
+    if (!disk.has_verifying())
+      return finish_with(make_error(errc::cancelled, "the comparison ended without a result",
+                                    "it was aborted, or the VM was stopped or lost the disk"));
+    return wait(now, "comparing the copies of " + name_ + ": " + verify_progress_text(disk));
+  }
+
+  task::step on_timer(task_clock now) override {
+    pb::Query query;
+    query.mutable_disk_show()->set_tenant(build::tenant_of(inv_));
+    query.mutable_disk_show()->set_name(name_);
+    return send_one(build::ask(query, inv_, {.now_ms = now.wall_ms, .timeout_ms = one_look_ms}));
+  }
+
+  [[nodiscard]] std::string what_goes_on() const override {
+    if (id_ == 0) return {};
+    return "the comparison continues: `" +
+           command_about("disk show", build::tenant_of(inv_), name_) + "` has its result";
+  }
+
+ private:
+  static constexpr std::uint32_t look_every_ms = 500;
+  static constexpr std::uint32_t one_look_ms = 5'000;
+  static constexpr int failures_max = 20;  // of looks, in a row
+
+  /// It takes as long as the disk is large: only --timeout ends the wait.
+  [[nodiscard]] task::step wait(task_clock now, std::string progress) const {
+    if (inv_.has("--timeout") && until_.passed(now))
+      return finish_with(make_error(errc::timeout, "timed out", what_goes_on()));
+    return {
+        .what = task::step::kind::wait, .wait_ms = look_every_ms, .progress = std::move(progress)};
+  }
+
+  /// A script hears of a difference by the exit code.
+  [[nodiscard]] command_result judged(command_result r) const {
+    const auto& disk = r.answer->disks().items(0);
+    if (!needs_attention(disk.verified())) return r;
+    std::string all;
+    for (const auto& line : findings_of(disk, inv_.names()))
+      all += (all.empty() ? "" : ". ") + line;
+    r.failure = make_error(errc::conflict, std::move(all), way_to_repair(disk, inv_.names()));
+    return r;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+  deadline until_;
+  std::uint64_t id_ = 0;  // pb::Verifying.id; 0: the command has not been answered
+  std::string name_;      // of the disk
+  int failures_ = 0;
+};
+
+}  // namespace
+
+build::result build::disk_verify(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  if (i.has("--abort") && i.has("--repair"))
+    return refuse("--repair and --abort contradict each other");
+  pb::Command command;
+  auto& verify = *command.mutable_disk_verify();
+  verify.set_tenant(tenant_of(i));
+  verify.set_name(i.args[0]);
+  verify.set_repair(i.has("--repair"));
+  verify.set_abort(i.has("--abort"));
+  return propose(frame_kind::command, command, c);
+}
+
+std::unique_ptr<procedure> make_verify(const procedure_plan& plan) {
+  if (plan.who != asker::person || plan.inv.has("--no-wait") || plan.inv.has("--abort"))
+    return nullptr;
+  return std::make_unique<verification>(plan);
+}
+
+std::string verify_text(const pb::NamedDisk& disk, const node_names& names) {
+  std::string out;
+  if (disk.has_verifying())
+    out += "comparing its copies since " + format_utc(disk.verifying().since_ms()) + ": " +
+           verify_progress_text(disk) + "\n";
+  if (!disk.has_verified())
+    return out.empty() && disk.disk().copies_size() > 1 && !disk.vm().empty()
+               ? "its copies have not been compared yet\n"
+               : out;
+  out += "compared " + format_utc(disk.verified().time_ms()) + ":\n";
+  for (const auto& line : findings_of(disk, names)) out += "  " + line + "\n";
+  if (needs_attention(disk.verified(), disk.disk()) && !disk.verified().copies().empty())
+    out += "fix: " + way_to_repair(disk, names) + "\n";
+  return out;
+}
+
+void add_verify_json(const pb::NamedDisk& disk, json& to) {
+  const auto& asked = disk.verifying();
+  const auto& found = disk.verified();
+  to["verifying"] = !disk.has_verifying() ? json(nullptr)
+                                          : json{{"id", asked.id()},
+                                                 {"since_ms", asked.since_ms()},
+                                                 {"by", asked.by()},
+                                                 {"percent", asked.percent()},
+                                                 {"repair", asked.repair_from() != 0}};
+  json copies = json::array();
+  for (const auto& c : found.copies())
+    copies.push_back({{"node", c.node()},
+                      {"differing_blocks", c.differing()},
+                      {"more", c.more()},
+                      {"unreadable_blocks", c.unreadable()},
+                      {"repaired", c.repaired()},
+                      {"found_ms", c.earlier_ms() != 0 ? c.earlier_ms() : found.time_ms()}});
+  to["verified"] = !disk.has_verified() ? json(nullptr)
+                                        : json{{"id", found.id()},
+                                               {"time_ms", found.time_ms()},
+                                               {"ok", !needs_attention(found)},
+                                               {"node", found.node()},
+                                               {"unreadable_blocks", found.unreadable()},
+                                               {"copies", std::move(copies)}};
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,289 @@
+// `backup create`: a VM as files of this side, an ordinary qcow2 for each of its disks and beside
+// them what VM it was (manifest.hpp).
+//
+//   snapshot (backup_create.hpp) ─► its pieces, into files ─► hashes ─► all files appear
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <map>
+#include <optional>
+
+#include "messages/limits.hpp"
+#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/archive/qcow2_file.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/backup_create.hpp"
+#include "runtime/cli/commands/data/vm_backup.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+namespace fs = std::filesystem;
+
+constexpr std::size_t download_window = 8;  // as upload.cpp has it
+constexpr std::uint64_t hashed_at_once = 16 * limits::MiB;
+constexpr std::array create_args{arg_spec{.name = "VM", .kind = completes::vm},
+                                 arg_spec{.name = "FILE|FOLDER", .kind = completes::file}};
+constexpr std::array restore_args{
+    arg_spec{.name = "FILE", .kind = completes::file, .optional = true},
+    arg_spec{.name = "VM", .kind = completes::name, .optional = true}};
+constexpr std::array test_args{arg_spec{.name = "VM", .kind = completes::vm}};
+constexpr std::array backup_flags{tenant, time_limit};
+
+result create_backup(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.mutable_vm_show()->set_tenant(tenant_of(i));
+  query.mutable_vm_show()->set_name(i.args[0]);
+  return make_request(frame_kind::query, query, c);
+}
+
+// ---------------------------------------------------------------- where it goes
+
+/// 20261222-180632Z
+std::string text_of_time(std::int64_t now_ms) {
+  auto time = format_utc(now_ms);
+  std::erase_if(time, [](char c) { return c == ':' || c == '-'; });
+  std::ranges::replace(time, ' ', '-');
+  return time;
+}
+
+/// Whether a name is VM, a time and what is not finished: that nobody else gives.
+bool is_half_of(const std::string& vm, const std::string& name) {
+  const auto begin = vm + "-";
+  if (!name.starts_with(begin) || !name.ends_with(".tmp")) return false;
+  const auto like = text_of_time(1);  // 0 is no time
+  const auto time = std::string_view{name}.substr(begin.size(), like.size());
+  return std::ranges::equal(time, like, [](char a, char b) {
+    return (a >= '0' && a <= '9') == (b >= '0' && b <= '9') && (b != '-' || a == '-');
+  });
+}
+
+/// FILE, or in a folder one that has the VM's name, the time, and a tenant other than the default.
+std::string file_for(const invocation& i, std::int64_t now_ms) {
+  const auto path = expand_home(i.args[1], home_directory());
+  std::error_code unknown;
+  if (!fs::is_directory(path, unknown)) return path;
+  remove_abandoned(path, [&](const std::string& name) { return is_half_of(i.args[0], name); });
+  const auto whose = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
+  return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + whose + ".qcow2")).string();
+}
+
+/// A backup takes the place of a former one, and of nothing else.
+checked check_place(const std::string& path) {
+  std::error_code unknown;
+  const bool is_backup = fs::exists(manifest_of(path), unknown);
+  if (is_backup || !fs::exists(path, unknown)) return {};
+  if (fs::is_regular_file(path, unknown) && fs::file_size(path, unknown) == 0) return {};
+  return refuse(path + " exists and is not a VM backup: " + manifest_of(path) + " is missing",
+                "it may be a disk of another backup: choose another name, or delete it first",
+                errc::conflict);
+}
+
+// ---------------------------------------------------------------- the procedure
+
+class backup_create final : public backup_taking {
+ public:
+  using backup_taking::backup_taking;
+
+  task::step start(task_clock now) override {
+    path_ = file_for(inv_, now.wall_ms);
+    // Before anything is done for it: can it be written?
+    if (auto begun = check_place(path_).and_then([&] { return begin_file({}); }); !begun)
+      return finish_with(begun.error());
+    return backup_taking::start(now);
+  }
+
+ private:
+  task::step begin_copy(std::size_t which) override {
+    given_out_ = which;
+    return begin_disk();
+  }
+
+  task::step give_up(command_result why) {
+    files_.clear();
+    return forget(std::move(why));
+  }
+
+  tl::expected<void, error> begin_file(const std::string& disk) {
+    const auto id = random_bits();
+    const bool is_own = disk.empty();
+    auto path = is_own ? path_ : path_beside(path_, disk, id);
+    files_.push_back(std::make_unique<qcow2_file>(
+        path, id, is_own ? std::string{} : path_ + ".disk-" + disk + ".tmp"));
+    manifest_.files.push_back({.disk = disk, .path = std::move(path), .id = id});
+    return files_.back()->begin();
+  }
+
+  task::step begin_disk() {
+    next_ = 0;
+    if (disk_ != 0)
+      if (auto begun = begin_file(disk().disk()); !begun) return give_up(result_of(begun.error()));
+    return go_on();
+  }
+
+  /// Several are under way, and answered in any order: a busy node refuses the last ones first.
+  task::step go_on() override {
+    task::step out{.what = task::step::kind::send};
+    while (asked_.size() < download_window && (!again_.empty() || next_ < disk().bytes())) {
+      auto at = next_;
+      if (again_.empty()) {
+        next_ += piece_bytes;
+      } else {
+        at = again_.back();
+        again_.pop_back();
+      }
+      asked_.emplace(given_out_++, at);
+      out.send.push_back(ask_its_node(read_at(disk(), at)));
+    }
+    out.progress = progress_text("receiving", "backup of " + inv_.args[0],
+                                 std::min(asked_.begin()->second, disk().bytes()), disk().bytes());
+    return out;
+  }
+
+  task::step take_piece(std::size_t which, command_result got) override {
+    const auto at = asked_.extract(which).mapped();
+    if (got.ok()) {
+      tries_ = 0;
+      if (auto kept = keep(at, got.answer->piece()); !kept) failed_ = result_of(kept.error());
+    } else if (is_passing(got) && ++tries_ <= tries_max) {
+      again_.push_back(at);
+    } else {
+      failed_ = std::move(got);
+    }
+    const bool waits = failed_ || !again_.empty();  // for all answers
+    if (waits && !asked_.empty()) return {.what = task::step::kind::send};
+    if (failed_) return give_up(std::move(*failed_));
+    if (waits) return {.what = task::step::kind::wait, .wait_ms = try_again_ms};
+    return asked_.empty() && next_ >= disk().bytes() ? end_disk() : go_on();
+  }
+
+  /// Its data may begin behind what was asked for: there is a hole.
+  tl::expected<void, error> keep(std::uint64_t at, const pb::FilePiece& piece) {
+    const auto end = std::min(at + piece_bytes, disk().bytes());
+    if (piece.offset() < at || piece.offset() + piece.data().size() > std::max(end, piece.offset()))
+      return tl::unexpected(
+          make_error(errc::internal, "the node sent the wrong piece of the backup"));
+    if (piece.data().empty()) {  // nothing in it up to there
+      next_ = std::max(next_, piece.offset() / piece_bytes * piece_bytes);
+      return {};
+    }
+    // In whole clusters, whatever the holes of the node's file system are.
+    const auto before = piece.offset() % qcow2_file::cluster_bytes;
+    if (before == 0) return files_.back()->put(piece.offset(), piece.data());
+    return files_.back()->put(piece.offset() - before, std::string(before, '\0') + piece.data());
+  }
+
+  task::step end_disk() {
+    const auto done = files_.back()->end(disk().disk_bytes());
+    manifest_.files.back().disk_bytes = disk().disk_bytes();
+    manifest_.files.back().bytes = files_.back()->bytes();
+    if (done && ++disk_ < image_.files_size()) return begin_disk();
+    return done ? forget(std::move(end_)) : give_up(result_of(done.error()));
+  }
+
+  /// As it is on the disk here. In turns: it may take minutes.
+  task::step conclude() override {
+    auto& file = *files_[hashed_];
+    std::string some(limits::MiB, '\0');
+    for (const auto until = at_ + hashed_at_once; at_ < until;) {
+      const auto got = file.file().read(at_, some);
+      if (!got) return finish_with(got.error());
+      hash_.add({some.data(), *got});
+      at_ += *got;
+      if (*got == some.size()) continue;
+      manifest_.files[hashed_].sha256 = std::exchange(hash_, sha256{}).end();
+      at_ = 0;
+      if (++hashed_ == files_.size()) return finish();
+      break;
+    }
+    return {.what = task::step::kind::wait,
+            .progress = progress_text("checking", "backup of " + inv_.args[0], at_,
+                                      files_[hashed_]->bytes())};
+  }
+
+  task::step finish() {
+    if (auto placed = place_all(); !placed) return finish_with(placed.error());
+    end_.text = path_ + "\n";
+    return finish_with(std::move(end_));
+  }
+
+  /// Together: a former backup is there as it was until this one is whole.
+  tl::expected<void, error> place_all() {
+    const auto former = read_manifest(path_);
+    new_file about{manifest_of(path_), 0600};  // a password's hash may be in it
+    auto done =
+        about.begin().and_then([&] { return about.write(0, text_of(manifest_)); }).and_then([&] {
+          return about.end();
+        });
+    // Attached disks first: nobody knows their names before the manifest says them.
+    for (std::size_t i = files_.size(); done && i-- > 0;) done = files_[i]->file().appear();
+    if (done) done = about.place();
+    if (!done) {
+      for (std::size_t i = 1; i < manifest_.files.size(); ++i) {
+        std::error_code ignored;
+        fs::remove(manifest_.files[i].path, ignored);
+      }
+      return done;
+    }
+    if (former) remove_files_of(*former, manifest_);
+    return done;
+  }
+
+  std::string path_;  // of its own disk
+  std::vector<std::unique_ptr<qcow2_file>>
+      files_;                                   // as the manifest's; the last one is being written
+  std::uint64_t next_ = 0;                      // to ask for
+  std::size_t given_out_ = 0;                   // requests so far
+  std::map<std::size_t, std::uint64_t> asked_;  // pieces that are under way, by request
+  std::vector<std::uint64_t> again_;            // to be asked for again
+  std::optional<command_result> failed_;
+  int tries_ = 0;
+  std::size_t hashed_ = 0;  // files
+  std::uint64_t at_ = 0;    // of the next one
+  sha256 hash_;
+};
+
+std::unique_ptr<procedure> make_backup_create(const procedure_plan& plan) {
+  if (plan.inv.stream != nullptr) return within_time_limit(plan, make_backup_stream(plan));
+  return within_time_limit(plan, std::make_unique<backup_create>(plan));
+}
+
+}  // namespace
+
+const noun& backup_noun() {
+  static const noun all{
+      .commands = {{"backup", "create", create_args, backup_flags,
+                    "save a VM in a local file, while it runs, with its settings in FILE.json",
+                    "backup create web web.qcow2", action::request, create_backup,
+                    make_backup_create},
+                   {"backup", "restore", restore_args, restore_flags,
+                    "create a VM from such a file, or from a backup on a target",
+                    "backup restore web.qcow2 web2", action::request, backup_restore,
+                    make_backup_restore},
+                   {"backup", "test", test_args, test_flags,
+                    "boot a VM's backup without a network, to see that it can be restored",
+                    "backup test web", action::request, fetch_backup, make_backup_fetch}},
+      .views = {test_view(),
+                {pb::Answer::kImagesFieldNumber,
+                 [](const command_result& r, const invocation&, std::size_t) { return r.text; },
+                 [](const command_result& r, const invocation*) {
+                   auto file = r.text;
+                   if (!file.empty()) file.pop_back();
+                   return json{{"file", file},
+                               {"frozen", r.answer->images().items(0).source().frozen()},
+                               {"disk_bytes", r.answer->images().items(0).files(0).disk_bytes()}};
+                 }}}};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,283 @@
+// `vm import`: a VM of another hypervisor (runtime/imports) becomes one of the cluster, by the way
+// that a backup takes (vm_from_files.hpp). First comes a report; --check ends with that.
+//
+// An upload that was broken off goes on where it ended when the command is given again.
+#include "runtime/cli/commands/data/vm_import.hpp"
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/data/import_plan.hpp"
+#include "runtime/cli/commands/data/upload.hpp"
+#include "runtime/cli/commands/data/vm_from_files.hpp"
+#include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t imports_level = 2;
+
+constexpr std::array import_args{
+    arg_spec{.name = "FILE", .kind = completes::file},
+    arg_spec{.name = "NAME", .kind = completes::name, .optional = true}};
+
+/// Those of `vm create` that mean the same here, without their defaults: the source has these.
+std::span<const flag_spec> import_flags() {
+  static const auto all = [] {
+    std::vector<flag_spec> out{
+        {.name = "--check", .help = "only say what is taken, translated and lost"},
+        {.name = "--files",
+         .value = "DIR",
+         .help = "a local folder in which its disks may be, too",
+         .kind = completes::file,
+         .repeated = true},
+        {.name = "--accept-loss", .help = "go on without what stays behind, such as a TPM's keys"},
+        {.name = "--new-identity", .help = "give it new MAC addresses and a new UUID"},
+        {.name = "--network",
+         .value = "NET",
+         .help = "network of its next card, or bridge:LINK of the hosts",
+         .kind = completes::name,
+         .repeated = true}};
+    for (auto flag : create_flags()) {
+      if (imports::is_one_of(flag.name,
+                             "--vcpus --memory --firmware --mac --uuid --iops --bandwidth"))
+        flag.help = flag.help.substr(0, flag.help.rfind(" ["));
+      else if (!imports::is_one_of(flag.name,
+                                   "--cpu --copies --os --hardware --tpm --no-tpm --ip "
+                                   "--node --require --label --tenant"))
+        continue;
+      out.push_back(flag);
+    }
+    out.push_back(time_limit);
+    return out;
+  }();
+  return all;
+}
+
+// ---------------------------------------------------------------- the report
+
+const char* fate_name(pb::ImportReport::Row::Fate fate) {
+  using row = pb::ImportReport::Row;
+  return fate == row::TAKEN ? "taken" : fate == row::TRANSLATED ? "translated" : "lost";
+}
+
+std::string import_report_text(const pb::ImportReport& report, std::size_t columns) {
+  const auto cell = [&](const std::string& text) {
+    constexpr std::size_t uuid_columns = 36;
+    return columns == any_width ? printable(text) : abridged(printable(text), uuid_columns);
+  };
+  text_table table{{"FATE", "WHAT", "WAS", "BECOMES"}};
+  for (const auto& r : report.rows()) {
+    const bool is_same = r.was() == r.becomes();
+    table.add({fate_name(r.fate()), cell(r.what()), cell(r.was()),
+               is_same ? "" : printable(r.becomes())});
+  }
+  auto out = "VM " + printable(report.name()) + ": " + format_size(report.upload_bytes()) +
+             " to upload\n" + table.str();
+  for (const auto& p : report.problems())
+    out += "problem: " + printable(p.message()) + "\n" +
+           (p.hint().empty() ? "" : "  " + printable(p.hint()) + "\n");
+  return out;
+}
+
+json import_report_json(const pb::ImportReport& report) {
+  json rows = json::array();
+  for (const auto& r : report.rows())
+    rows.push_back({{"fate", fate_name(r.fate())},
+                    {"what", r.what()},
+                    {"was", r.was()},
+                    {"becomes", r.becomes()}});
+  json problems = json::array();
+  for (const auto& p : report.problems())
+    problems.push_back(
+        {{"message", p.message()}, {"hint", p.hint()}, {"acceptable", p.acceptable()}});
+  return {{"name", report.name()},
+          {"source", report.source()},
+          {"upload_bytes", report.upload_bytes()},
+          {"rows", std::move(rows)},
+          {"problems", std::move(problems)}};
+}
+
+error failure_of(const pb::ImportReport& report) {
+  const auto& problems = report.problems();
+  const bool can_go_on = std::ranges::all_of(problems, &pb::ImportReport::Problem::acceptable);
+  const auto more = problems.size() - 1;
+  return make_error(
+      errc::unsupported,
+      problems[0].message() + (more == 0 ? "" : " (and " + std::to_string(more) + " more)"),
+      can_go_on ? "--accept-loss imports it all the same" : problems[0].hint());
+}
+
+// ---------------------------------------------------------------- the steps
+
+class vm_import final : public vm_from_files {
+ public:
+  explicit vm_import(const procedure_plan& plan) : vm_from_files(plan, uploads_stay::always) {}
+
+  task::step start(task_clock /*now*/) override {
+    if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
+    std::vector<std::string> folders;
+    for (const auto& folder : inv().values("--files"))
+      folders.push_back(expand_home(folder, home_directory()));
+    auto planned = imports::open_source(expand_home(inv().args[0], home_directory()), folders)
+                       .and_then([&](const auto& from) { return plan_import(inv(), from); });
+    if (!planned) return finish_with(planned.error());
+    plan_ = std::move(*planned);
+    if (!plan_.report.problems().empty())
+      return end_with_report(result_of(failure_of(plan_.report)));
+    if (const auto opened = open_files(); !opened) return finish_with(opened.error());
+    return send_one(build::local_status(context().timeout_ms));
+  }
+
+ private:
+  /// The image has the same name for the same files: what an earlier try has made is used.
+  tl::expected<void, error> open_files() {
+    auto& spec = plan_.spec;
+    for (const auto& layer : plan_.files) {
+      auto& file = add_file(
+          {std::string{imports::base_name(layer.file.name)}, layer.file.path, context().timeout_ms},
+          layer.file.name);
+      if (auto ok = file.open(layer.file.offset, layer.file.bytes); !ok) return ok;
+      if (&layer == &plan_.files.front()) {
+        image_.set_upload(file.id());
+        image_.set_hash(layer.hash);
+        continue;
+      }
+      auto& more = *image_.add_more();
+      more.set_disk(std::to_string(image_.more_size()));
+      more.set_upload(file.id());
+      more.set_hash(layer.hash);
+    }
+    *image_.mutable_foreign() = plan_.disks;
+    image_.set_starts_by(spec.firmware());
+    image_.set_passing(true);
+    image_.set_tenant(std::string{tenant_or_default(spec.tenant())});
+    image_.set_vm(spec.name());
+    image_.set_name("import-" + hex_digits(hash_text(image_.SerializeAsString())));
+    spec.set_image(image_.name());
+    return {};
+  }
+
+  [[nodiscard]] task::step end_with_report(command_result r) const {
+    auto answer = std::make_shared<pb::Answer>();
+    *answer->mutable_import_report() = plan_.report;
+    r.answer = std::move(answer);
+    return finish_with(std::move(r));
+  }
+  [[nodiscard]] task::step with_report(task::step s) const {
+    s.note = import_report_text(plan_.report, 0);
+    s.note.pop_back();
+    return s;
+  }
+
+  /// Asked as of a VM that runs: one that no node could start is of no use.
+  task::step on_first_answer(command_result got, task_clock now) override {
+    if (!got.ok()) return end_with_report(std::move(got));
+    if (got.answer->status().level() < imports_level) return finish_with(members_are_older());
+    pb::VmCheck wanted;
+    auto& spec = *wanted.mutable_create()->mutable_spec();
+    spec = plan_.spec;
+    spec.set_desired(pb::DESIRED_RUNNING);
+    auto& image = *wanted.mutable_image();
+    image.set_name(image_.name());
+    image.set_passing(true);
+    for (const auto& disk : plan_.disks.disks()) {
+      auto& file = *image.add_files();
+      file.set_disk(disk.name());
+      file.set_hash(std::string(sha256::bytes, '?'));
+      file.set_format("raw");
+      for (const auto& part : disk.extents()) file.set_disk_bytes(file.disk_bytes() + part.bytes());
+    }
+    return check(std::move(wanted), now);
+  }
+
+  task::step on_check(command_result got) override {
+    if (got.failure.code == errc::already_exists)
+      got.failure.hint =
+          "a second VM of the same source needs a NAME behind the file, and --new-identity";
+    if (got.answer && got.answer->has_decision())  // which says what each node lacks
+      return with_report(finish_with(std::move(got)));
+    if (!got.ok() || inv().has("--check")) return end_with_report(std::move(got));
+    return with_report(bring("VM " + plan_.spec.name()));
+  }
+
+  [[nodiscard]] pb::ImageImport image_to_add() const override { return image_; }
+
+  [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
+                                                               node_id /*on*/) const override {
+    pb::VmCreate out;
+    auto& spec = *out.mutable_spec();
+    spec = plan_.spec;
+    if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.firmware() == pb::FIRMWARE_UEFI)
+      spec.set_firmware(pb::FIRMWARE_UEFI);
+    return out;
+  }
+
+  [[nodiscard]] std::string last_note(const std::vector<std::string>& found) const override {
+    std::string out;
+    for (const auto& note : found) out += printable(note) + "; ";
+    return out + "once its source is shut down, `" +
+           command_about("vm start", plan_.spec.tenant(), plan_.spec.name()) + "` starts it";
+  }
+
+  import_plan plan_;
+  pb::ImageImport image_;
+};
+
+/// What can be said of the words alone.
+build::result import_as_typed(const invocation& i, const request_context& c) {
+  if (i.args.size() > 1 && !is_dns_label(i.args[1]))
+    return build::refuse(build::quoted(i.args[1]) + " is not a name", label_hint(i.args[1]));
+  const auto planned = plan_import(i, {});
+  if (!planned) return tl::unexpected(planned.error());
+  pb::Command command;
+  *command.mutable_vm_create()->mutable_spec() = planned->spec;
+  return build::propose(frame_kind::planned, command, c);
+}
+
+std::unique_ptr<procedure> make_vm_import(const procedure_plan& plan) {
+  return within_time_limit(plan, std::make_unique<vm_import>(plan));
+}
+
+}  // namespace
+
+command_spec vm_import_command() {
+  return {"vm",
+          "import",
+          import_args,
+          import_flags(),
+          "import a VM or disk of another hypervisor",
+          "vm import server.ova --network bridge:br0",
+          action::request,
+          import_as_typed,
+          make_vm_import};
+}
+
+view import_report_view() {
+  return {pb::Answer::kImportReportFieldNumber,
+          [](const command_result& r, const invocation&, std::size_t columns) {
+            return import_report_text(r.answer->import_report(), columns);
+          },
+          [](const command_result& r, const invocation*) {
+            return import_report_json(r.answer->import_report());
+          }};
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,187 @@
+// `backup restore`: the VM of a backup (manifest.hpp) is made again (vm_from_files.hpp). What is
+// given up half way leaves nothing with the nodes.
+#include <algorithm>
+#include <optional>
+
+#include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/archive/restore_plan.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/cli/commands/data/backup_archive.hpp"
+#include "runtime/cli/commands/data/upload.hpp"
+#include "runtime/cli/commands/data/vm_backup.hpp"
+#include "runtime/cli/commands/data/vm_from_files.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+class restore_from_file final : public vm_from_files {
+ public:
+  /// No next try can use a part of an archive.
+  explicit restore_from_file(const procedure_plan& plan)
+      : vm_from_files(plan, plan.inv.stream != nullptr ? uploads_stay::never
+                                                       : uploads_stay::unless_given_up) {
+    if (inv().stream != nullptr) archive_.emplace(*inv().stream);
+  }
+
+  task::step start(task_clock /*now*/) override {
+    if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
+    auto found = archive_ ? archive_->begin()
+                          : archive_reader::read<manifest>{
+                                read_manifest(expand_home(inv().args[0], home_directory()))};
+    if (!found) return finish_with(found.error());
+    if (!*found) return wait_for_stream();
+    manifest_ = std::move(**found);
+    if (inv().has("--tenant")) manifest_.spec.set_tenant(tenant_of(inv()));
+    auto vm = wishes_of(inv()).and_then([&](const auto& as) { return vm_of(manifest_, as); });
+    if (!vm) return finish_with(vm.error());
+    create_ = std::move(*vm);
+    if (const auto opened = open_files(); !opened) return finish_with(opened.error());
+    pb::Query q;
+    q.mutable_vm_show()->set_tenant(create_.spec().tenant());
+    q.mutable_vm_show()->set_name(create_.spec().name());
+    return send_one(make_request(frame_kind::query, q, context()));
+  }
+
+ private:
+  /// Each is sent from the file that was looked at, whatever its name leads to by then.
+  tl::expected<void, error> open_files() {
+    if (auto ok = archive_ ? checked{} : check_files(manifest_); !ok) return ok;
+    std::string all;
+    for (const auto& f : manifest_.files) {
+      const auto what = f.disk.empty() ? create_.spec().name() : f.disk;
+      auto& file = add_file({"disk " + what, f.path, context().timeout_ms}, f.path);
+      if (archive_)
+        file.open(*archive_, f.bytes);
+      else if (auto ok = file.open(); !ok)
+        return ok;
+      all += std::to_string(file.id()) + "/";
+    }
+    // Another tenant's image is not seen, but its name is taken.
+    if (const auto whose = tenant_or_default(create_.spec().tenant()); whose != default_tenant)
+      all += whose;
+    // The same for the same files: what an earlier try has brought there is not sent again.
+    image_ = image_of(manifest_, "backup-" + hex_digits(hash_text(all)), create_.spec().name());
+    create_.mutable_spec()->set_image(image_.name());
+    return {};
+  }
+
+  /// Clusters of all levels know this much.
+  task::step on_first_answer(command_result got, task_clock now) override {
+    if (got.ok())
+      return finish_with(make_error(errc::already_exists,
+                                    "VM '" + create_.spec().name() + "' exists",
+                                    "give it another name: `backup restore FILE NAME`"));
+    if (got.failure.code != errc::not_found) return finish_with(std::move(got));
+    pb::VmCheck wanted;
+    *wanted.mutable_create() = create_;
+    *wanted.mutable_image() = image_;
+    return check(std::move(wanted), now);
+  }
+
+  task::step on_check(command_result got) override {
+    // Members with older programs find out when it is made. The first release says "not allowed"
+    // of what it does not know, before the log has it.
+    const bool is_known = got.failure.code != errc::unsupported &&
+                          (got.failure.code != errc::permission_denied || got.index);
+    if (!got.ok() && is_known) return finish_with(std::move(got));
+    // Who knows the check knows tenants of images.
+    if (is_known) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
+    auto next = bring("backup " + inv().args[0]);
+    next.note = what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
+    return next;
+  }
+
+  [[nodiscard]] pb::ImageImport image_to_add() const override {
+    const auto& files = (archive_ ? archive_->about() : manifest_).files;  // with their hashes
+    pb::ImageImport out;
+    out.set_name(image_.name());
+    out.set_passing(true);
+    out.set_tenant(image_.tenant());
+    out.set_vm(create_.spec().name());
+    out.set_upload(id_of_file(0));
+    out.set_hash(files.front().sha256);
+    for (std::size_t i = 1; i < files.size(); ++i) {
+      auto& more = *out.add_more();
+      more.set_disk(image_.files(static_cast<int>(i)).disk());
+      more.set_upload(id_of_file(i));
+      more.set_hash(files[i].sha256);
+    }
+    return out;
+  }
+
+  [[nodiscard]] tl::expected<pb::VmCreate, error> vm_to_create(const pb::Image& image,
+                                                               node_id on) const override {
+    if (image.files_size() == image_.files_size()) return create_;
+    return tl::unexpected(make_error(
+        errc::unsupported,
+        "node " + to_string(on) + " runs an older release, which can restore only one disk",
+        "ask a node that has been updated (--connect)"));
+  }
+
+  std::optional<archive_reader> archive_;  // instead of files of this side
+  manifest manifest_;
+  pb::VmCreate create_;
+  pb::Image image_;
+};
+
+}  // namespace
+
+tl::expected<pb::RestoreWishes, error> wishes_of(const invocation& i) {
+  if (i.has("--as") && !i.arg(1).empty())
+    return refuse("the new name is given twice", "leave --as out");
+  pb::RestoreWishes out;
+  out.set_name(i.value("--as").value_or(std::string{i.arg(1)}));
+  if (const auto& name = out.name(); (i.has("--as") || !name.empty()) && !is_dns_label(name))
+    return refuse(build::quoted(name) + " is not a name", label_hint(name));
+  out.set_stopped(i.has("--stopped"));
+  out.set_no_publish(i.has("--no-publish"));
+  for (const auto& address : i.values("--ip")) {
+    if (!parse_ipv4(address))
+      return refuse("--ip: " + build::quoted(address) + " is not an IPv4 address",
+                    "such as 10.77.0.50");
+    out.add_addresses(address);
+  }
+  pb::VmSpec spec;
+  if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
+  for (const auto& given : spec.ports()) {
+    auto& port = *out.add_ports();
+    port.set_host(given.host());
+    port.set_guest(given.guest());
+  }
+  return out;
+}
+
+result build::backup_restore(const invocation& i, const request_context& c) {
+  if (i.has("--vm") && !i.args.empty())
+    return refuse("a backup comes from a FILE, or with --vm from a target, not from both",
+                  "--as NAME gives the new VM another name");
+  if (i.has("--vm")) return fetch_backup(i, c);
+  if (i.args.empty())
+    return refuse("there is no backup to restore",
+                  "give the FILE of a backup, or --vm VM for a backup on a target");
+  for (const std::string_view flag : {"--taken", "--from", "--secrets"})
+    if (i.has(flag))
+      return refuse(std::string{flag} + " is for a backup on a target, not for a FILE",
+                    "give --vm VM instead of the FILE");
+  const auto wishes = wishes_of(i);
+  if (!wishes) return tl::unexpected(wishes.error());
+  pb::Command command;
+  auto& spec = *command.mutable_vm_create()->mutable_spec();
+  spec.set_name(wishes->name());
+  if (auto ok = add_ports(i, spec); !ok) return tl::unexpected(ok.error());
+  return propose(frame_kind::planned, command, c);
+}
+
+std::unique_ptr<procedure> make_backup_restore(const procedure_plan& plan) {
+  if (plan.inv.has("--vm") && plan.inv.args.empty()) return make_backup_fetch(plan);
+  return within_time_limit(plan, std::make_unique<restore_from_file>(plan));
+}
+
+}  // namespace blixard::repl

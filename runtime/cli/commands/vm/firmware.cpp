@@ -1,0 +1,58 @@
+#include "runtime/cli/commands/vm/firmware.hpp"
+
+#include "messages/domain/firmware.hpp"
+
+namespace blixard::repl {
+
+pb::Firmware firmware_named(std::string_view word) {
+  if (word == "secure") return pb::FIRMWARE_SECURE;
+  return word == "uefi" ? pb::FIRMWARE_UEFI : pb::FIRMWARE_BIOS;
+}
+
+std::string firmware_word(const pb::Vm& vm) {
+  const bool is_process =
+      vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS;
+  return std::string{is_process ? "" : firmware_name(vm.spec())};
+}
+
+std::string firmware_text(const pb::Vm& vm, const node_names& names) {
+  if (vm.spec().firmware() == pb::FIRMWARE_UNKNOWN) return {};
+  const auto* disk = firmware_disk_of(vm);
+  std::string nodes;
+  if (disk != nullptr && is_uefi(vm.spec()))
+    for (const auto& c : disk->copies())
+      nodes += (nodes.empty() ? ", variables on node " : ", ") + copy_text(shown_copy(c), names);
+  return firmware_word(vm) + nodes;
+}
+
+std::string firmware_word(const pb::Image& image) {
+  if (image.firmware() == pb::FIRMWARE_BIOS) return "bios";
+  if (image.firmware() == pb::FIRMWARE_UEFI) return "uefi";
+  if (image.firmware() == pb::FIRMWARE_BOTH) return "both";
+  return image.firmware() == pb::FIRMWARE_NONE ? "none" : "";
+}
+
+std::string firmware_text(const pb::Image& image) {
+  if (image.firmware() == pb::FIRMWARE_BIOS) return "starts with a BIOS\n";
+  if (image.firmware() == pb::FIRMWARE_UEFI) return "starts with UEFI\n";
+  if (image.firmware() == pb::FIRMWARE_BOTH) return "starts with a BIOS or with UEFI\n";
+  if (image.firmware() != pb::FIRMWARE_NONE || image.has_source()) return {};
+  return "does not start: it has neither boot code nor an EFI partition\n";
+}
+
+std::vector<std::string> firmware_words(const pb::QemuOffer& qemu) {
+  std::vector<std::string> out{"bios"};
+  if (qemu.uefi()) out.emplace_back("uefi");
+  if (qemu.secure_boot()) out.emplace_back("secure");
+  return out;
+}
+
+std::string firmware_text(const pb::Node& node) {
+  if (!node.has_qemu()) return {};
+  std::string out;
+  for (const auto& word : firmware_words(node.qemu())) out += (out.empty() ? "" : ", ") + word;
+  if (!node.qemu().uefi()) out += "; UEFI needs the package ovmf";
+  return out + (node.qemu().swtpm() ? "; TPM" : "; a TPM needs the package swtpm");
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,315 @@
+#include "runtime/cli/commands/vm/first_boot.hpp"
+
+#include <yaml.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/input_file.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using build::checked;
+using build::refuse;
+
+// ---------------------------------------------------------------- text of any editor
+
+void append_utf8(std::string& to, std::uint32_t c) {
+  const auto rest = [&](int shift) { to += static_cast<char>(0x80 | (c >> shift & 0x3F)); };
+  if (c < 0x80) {
+    to += static_cast<char>(c);
+  } else if (c < 0x800) {
+    to += static_cast<char>(0xC0 | c >> 6);
+    rest(0);
+  } else if (c < 0x10000) {
+    to += static_cast<char>(0xE0 | c >> 12);
+    rest(6);
+    rest(0);
+  } else {
+    to += static_cast<char>(0xF0 | c >> 18);
+    rest(12);
+    rest(6);
+    rest(0);
+  }
+}
+
+/// Half a pair stays half, and is no UTF-8 then.
+std::string from_utf16(std::string_view bytes, bool little) {
+  std::string out;
+  const auto unit = [&](std::size_t i) {
+    const auto a = static_cast<unsigned char>(bytes[i]);
+    const auto b = static_cast<unsigned char>(bytes[i + 1]);
+    return static_cast<std::uint32_t>(little ? b << 8 | a : a << 8 | b);
+  };
+  for (std::size_t i = 0; i + 1 < bytes.size(); i += 2) {
+    auto c = unit(i);
+    const bool pair = c >= 0xD800 && c < 0xDC00 && i + 3 < bytes.size();
+    if (pair && unit(i + 2) >= 0xDC00 && unit(i + 2) < 0xE000) {
+      c = 0x10000 + ((c - 0xD800) << 10) + (unit(i + 2) - 0xDC00);
+      i += 2;
+    }
+    append_utf8(out, c);
+  }
+  return out;
+}
+
+/// Windows ends lines with \r\n, and old programs of Macs with \r.
+std::string with_our_line_ends(std::string_view text) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i)
+    if (text[i] != '\r')
+      out += text[i];
+    else if (text.substr(i + 1, 1) != "\n")
+      out += '\n';
+  return out;
+}
+
+// ---------------------------------------------------------------- keys
+
+constexpr std::array key_types{"ssh-ed25519",
+                               "ssh-rsa",
+                               "ssh-dss",
+                               "ecdsa-sha2-nistp256",
+                               "ecdsa-sha2-nistp384",
+                               "ecdsa-sha2-nistp521",
+                               "sk-ssh-ed25519@openssh.com",
+                               "sk-ecdsa-sha2-nistp256@openssh.com"};
+
+/// A key is a row of fields with their lengths in front, the first of which is its type.
+bool is_whole_key(std::string_view type, std::string_view text) {
+  const auto bytes = bytes_of_base64(text);
+  if (!bytes) return false;
+  std::string_view rest{*bytes};
+  for (bool first = true; !rest.empty(); first = false) {
+    if (rest.size() < 4) return false;
+    std::size_t length = 0;
+    for (int i = 0; i < 4; ++i) length = length << 8 | static_cast<unsigned char>(rest[i]);
+    if (length > rest.size() - 4 || (first && rest.substr(4, length) != type)) return false;
+    rest.remove_prefix(4 + length);
+  }
+  return !bytes->empty();
+}
+
+/// Words between blanks; in quotes (options have them) there may be some.
+std::vector<std::string_view> split_fields(std::string_view line) {
+  std::vector<std::string_view> out;
+  bool quoted = false;
+  std::size_t begin = 0;
+  for (std::size_t i = 0; i <= line.size(); ++i) {
+    if (i < line.size() && line[i] == '"') quoted = !quoted;
+    if (i < line.size() && (quoted || (line[i] != ' ' && line[i] != '\t'))) continue;
+    if (i > begin) out.push_back(line.substr(begin, i - begin));
+    begin = i + 1;
+  }
+  return out;
+}
+
+bool has_whole_key(std::string_view line) {
+  const auto words = split_fields(line);
+  for (std::size_t i = 0; i + 1 < words.size(); ++i)
+    if (std::ranges::find(key_types, words[i]) != key_types.end())
+      return is_whole_key(words[i], words[i + 1]);
+  return false;
+}
+
+checked add_keys(const invocation& i, pb::FirstBoot& to) {
+  if (i.has("--ssh-key")) to.clear_ssh_keys();
+  for (const auto& value : i.values("--ssh-key")) {
+    // The key itself is what people paste where a file is asked for.
+    const bool is_key = value.find(' ') != std::string::npos && has_whole_key(value);
+    const auto text = is_key ? value : text_of_file(i, "--ssh-key", value);
+    if (!text) return tl::unexpected(text.error());
+    auto keys = public_keys(*text);
+    if (!keys) {
+      keys.error().message = value + " " + keys.error().message;
+      return build::at_flag("--ssh-key", std::move(keys.error()));
+    }
+    for (auto& key : *keys)
+      if (std::ranges::find(to.ssh_keys(), key) == to.ssh_keys().end())
+        to.add_ssh_keys(std::move(key));
+  }
+  return {};
+}
+
+// ---------------------------------------------------------------- user data
+
+bool begins_with_any(std::string_view text, std::initializer_list<std::string_view> all) {
+  return std::ranges::any_of(all, [&](std::string_view begin) { return text.starts_with(begin); });
+}
+
+/// By the parser that cloud-init's is made after: what it refuses, a guest refuses.
+checked check_yaml(std::string_view text) {
+  yaml_parser_t parser;
+  if (yaml_parser_initialize(&parser) == 0) return {};
+  const std::unique_ptr<yaml_parser_t, decltype(&yaml_parser_delete)> owner{&parser,
+                                                                            &yaml_parser_delete};
+  yaml_parser_set_input_string(&parser, reinterpret_cast<const unsigned char*>(text.data()),
+                               text.size());
+  bool looks_at_root = false;
+  for (bool more = true; more;) {
+    yaml_event_t event;
+    if (yaml_parser_parse(&parser, &event) == 0)
+      return refuse("is not valid YAML, so the guest would ignore all of it: line " +
+                        std::to_string(parser.problem_mark.line + 1) + ", column " +
+                        std::to_string(parser.problem_mark.column + 1) + ": " +
+                        (parser.problem == nullptr ? "cannot be read" : parser.problem),
+                    "indent with spaces, not tabs; close all brackets and quotes");
+    const auto type = event.type;
+    yaml_event_delete(&event);
+    if (std::exchange(looks_at_root, false) && type != YAML_MAPPING_START_EVENT &&
+        type != YAML_DOCUMENT_END_EVENT)
+      return refuse("has no settings in its #cloud-config",
+                    "write each setting as a line KEY: VALUE");
+    looks_at_root = type == YAML_DOCUMENT_START_EVENT;
+    more = type != YAML_STREAM_END_EVENT;
+  }
+  return {};
+}
+
+checked add_user_data(const invocation& i, pb::FirstBoot& to) {
+  const auto name = i.value("--user-data");
+  if (!name) return {};
+  if (i.has("--user") || i.has("--password-hash") || i.has("--ssh-password"))
+    return refuse("--user-data cannot be combined with --user, --password-hash or --ssh-password",
+                  "write users: into the user data, or leave it out");
+  const auto text = text_of_file(i, "--user-data", *name);
+  if (!text) return tl::unexpected(text.error());
+  if (auto ok = check_user_data(*text); !ok) {
+    ok.error().message = *name + " " + ok.error().message;
+    return build::at_flag("--user-data", std::move(ok.error()));
+  }
+  to.set_user_data(*text);
+  to.clear_user();
+  to.clear_password_hash();
+  to.clear_ssh_password();
+  return {};
+}
+
+}  // namespace
+
+tl::expected<std::string, error> text_of_file(const invocation& i, std::string_view flag,
+                                              const std::string& name) {
+  const auto path = expand_home(name, home_directory());
+  const auto carried = i.texts.find(name);
+  const auto bytes = carried != i.texts.end() ? carried->second : read_named_file(path);
+  if (!bytes)
+    return build::at_flag(flag,
+                          make_error(errc::invalid_argument, path + ": " + bytes.error().message));
+  auto text = plain_text(*bytes);
+  if (!text)
+    return build::at_flag(
+        flag, {text.error().code, path + " " + text.error().message, text.error().hint, 0});
+  return text;
+}
+
+tl::expected<std::string, error> plain_text(std::string_view bytes) {
+  std::string text;
+  if (bytes.starts_with("\xFF\xFE"))
+    text = from_utf16(bytes.substr(2), true);
+  else if (bytes.starts_with("\xFE\xFF"))
+    text = from_utf16(bytes.substr(2), false);
+  else
+    text = bytes.substr(bytes.starts_with("\xEF\xBB\xBF") ? 3 : 0);
+  if (!is_utf8(text) || text.find('\0') != std::string::npos)
+    return refuse("is not UTF-8", "save it as UTF-8");
+  return with_our_line_ends(text);
+}
+
+tl::expected<std::vector<std::string>, error> public_keys(std::string_view text) {
+  std::vector<std::string> out;
+  for (std::size_t number = 1; !text.empty(); ++number) {
+    const auto end = std::min(text.find('\n'), text.size());
+    auto line = text.substr(0, end);
+    text.remove_prefix(std::min(end + 1, text.size()));
+    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+    while (line.ends_with(' ') || line.ends_with('\t')) line.remove_suffix(1);
+    if (line.empty() || line.starts_with('#')) continue;
+    if (line.starts_with("---- BEGIN SSH2"))
+      return refuse("has a key that is not in OpenSSH format",
+                    "`ssh-keygen -i -f FILE` converts it");
+    if (begins_with_any(line, {"-----BEGIN", "PuTTY-User-Key-File"}))
+      return refuse("is a private key", "give the public key, usually FILE.pub");
+    if (!has_whole_key(line))
+      return refuse(
+          "has no public key in line " + std::to_string(number) + ", or an incomplete one",
+          "each line is a key as in FILE.pub: ssh-ed25519 AAAA... COMMENT");
+    out.emplace_back(line);
+  }
+  if (out.empty()) return refuse("has no public key", "`ssh-keygen` makes one: FILE.pub");
+  return out;
+}
+
+checked check_user_data(std::string_view text) {
+  const auto first = text.substr(0, text.find('\n'));
+  if (first.starts_with("#cloud-config") && first.find("archive") == std::string_view::npos)
+    return check_yaml(text);
+  if (begins_with_any(
+          text, {"#!", "#cloud-config-archive", "#cloud-boothook", "#include", "#part-handler",
+                 "## template: jinja", "Content-Type:", "MIME-Version:"}))
+    return {};
+  return refuse("does not start with a line that cloud-init recognizes",
+                "start it with #cloud-config, #! for a script, or a MIME header");
+}
+
+checked fill_first_boot(const invocation& i, pb::VmSpec& spec) {
+  constexpr std::array flags{"--hostname",      "--user",         "--ssh-key",
+                             "--password-hash", "--ssh-password", "--user-data"};
+  if (std::ranges::none_of(flags, [&](const char* flag) { return i.has(flag); })) return {};
+  if (spec.backend() == pb::BACKEND_PROCESS)
+    return refuse(
+        "--hostname, --user, --ssh-key, --password-hash and --user-data are for the qemu "
+        "backend",
+        "a process does not boot");
+  auto& to = *spec.mutable_first_boot();
+  if (const auto name = i.value("--hostname")) to.set_hostname(*name);
+  if (const auto name = i.value("--user")) to.set_user(*name);
+  if (const auto hash = i.value("--password-hash")) {
+    if (!hash->starts_with('$') || std::ranges::count(*hash, '$') < 3)
+      return refuse(
+          "--password-hash is not a password hash",
+          "`openssl passwd -6` makes one; put it in single quotes, because it contains $");
+    to.set_password_hash(*hash);
+  }
+  if (i.has("--ssh-password")) to.set_ssh_password(true);
+  // What a user's own data says of users takes the place of these, and the other way round.
+  if (i.has("--user") || i.has("--password-hash")) to.clear_user_data();
+  return add_keys(i, to).and_then([&] { return add_user_data(i, to); });
+}
+
+std::string first_boot_text(const pb::VmSpec& spec) {
+  const auto& f = spec.first_boot();
+  std::string out;
+  const auto add = [&](bool has, const std::string& what) {
+    if (has) out += (out.empty() ? "" : ", ") + what;
+  };
+  add(!f.hostname().empty(), "host " + f.hostname());
+  add(!f.user().empty(), "user " + f.user());
+  add(!f.ssh_keys().empty(),
+      std::to_string(f.ssh_keys_size()) + (f.ssh_keys_size() == 1 ? " key" : " keys"));
+  add(!f.password_hash().empty(), f.ssh_password() ? "a password, also for SSH" : "a password");
+  add(!f.user_data().empty(), format_size(f.user_data().size()) + " of user data");
+  return out;
+}
+
+json first_boot_json(const pb::VmSpec& spec) {
+  if (!spec.has_first_boot()) return nullptr;
+  const auto& f = spec.first_boot();
+  return {{"hostname", f.hostname()},
+          {"user", f.user()},
+          {"ssh_keys", json(std::vector(f.ssh_keys().begin(), f.ssh_keys().end()))},
+          {"has_password", !f.password_hash().empty()},
+          {"ssh_password", f.ssh_password()},
+          {"user_data_bytes", f.user_data().size()}};
+}
+
+}  // namespace blixard::repl

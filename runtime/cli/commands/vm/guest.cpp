@@ -1,0 +1,227 @@
+// Commands and files in guests: `vm exec` and `vm copy`, their grammar and their answers.
+#include <algorithm>
+#include <array>
+
+#include "messages/guest_limits.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/vm/guest_output.hpp"
+#include "runtime/cli/commands/vm/guest_run.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/ctl_exit.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::uint32_t usual_command_ms = 3'600'000;
+constexpr std::uint32_t waits_at_node_ms = 2'000;
+constexpr std::uint32_t exec_answer_ms = 10'000;
+constexpr std::uint32_t exec_again_ms = 500;
+constexpr std::uint32_t guest_pause_max_ms = 250;
+
+constexpr std::array exec_args{arg_spec{.name = "NAME", .kind = completes::vm},
+                               arg_spec{.name = "COMMAND", .rest = true}};
+constexpr std::array exec_flags{
+    flag_spec{.name = "--input", .value = "TEXT", .help = "its standard input", .bytes = true},
+    flag_spec{.name = "--timeout", .value = "S", .help = "kill it after S seconds [3600]"},
+    flag_spec{.name = "--last", .help = "a VM with --on-exit delete ends with this command"},
+    tenant};
+constexpr std::array copy_args{arg_spec{.name = "FROM", .kind = completes::file},
+                               arg_spec{.name = "TO", .kind = completes::file}};
+constexpr std::array copy_flags{tenant, time_limit};
+
+bool is_plain_text(const std::string& word) {
+  return is_utf8(word) && word.find('\0') == std::string::npos;
+}
+
+result vm_exec(const invocation& i, const request_context& c) {
+  return exec_order(i).map([&](const pb::GuestExec& order) {
+    pb::Query query;
+    *query.mutable_guest_exec() = order;
+    return ask_guest(query, c.timeout_ms);
+  });
+}
+
+result vm_copy(const invocation& i, const request_context& c) {
+  const auto ends = ends_of_copy(i);
+  if (!ends) return tl::unexpected(ends.error());
+  const auto& inside = ends->first.vm.empty() ? ends->second : ends->first;
+  pb::Query query;
+  auto& file = *query.mutable_guest_file();
+  file.set_tenant(tenant_of(i));
+  file.set_name(inside.vm);
+  file.set_path(inside.path);
+  return ask_guest(query, c.timeout_ms);
+}
+
+/// As scp has it: what stands before a colon is a VM, unless it has a slash.
+copy_end end_in(const std::string& word) {
+  const auto at = word.find_first_of(":/");
+  if (at == 0 || at == std::string::npos || word[at] == '/') return {{}, word};
+  return {word.substr(0, at), word.substr(at + 1)};
+}
+
+json output_json(const pb::GuestOutput& o) {
+  json out{{"exit_code", o.exit_code()}, {"signal", o.signal()}};
+  put_bytes(out, "stdout", o.out());
+  put_bytes(out, "stderr", o.err());
+  out["truncated"] = o.truncated();
+  return out;
+}
+
+std::string output_text(const pb::GuestOutput& o) { return o.out(); }
+
+std::string copied_text(const pb::GuestPiece& all) {
+  return "copied " + format_size(all.bytes()) + " to " + printable(all.path()) + "\n";
+}
+
+json copied_json(const pb::GuestPiece& all) {
+  return {{"file", all.path()}, {"bytes", all.bytes()}};
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- what is asked for
+
+request ask_guest(const pb::Query& query, std::uint32_t timeout_ms) {
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  return make_request(frame_kind::query, query, c);
+}
+
+tl::expected<pb::GuestExec, error> exec_order(const invocation& i) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::GuestExec order;
+  order.set_tenant(tenant_of(i));
+  order.set_name(i.args[0]);
+  for (std::size_t n = 1; n < i.args.size(); ++n) {
+    if (!is_plain_text(i.args[n]))
+      return refuse("the command is not UTF-8, or contains a NUL character",
+                    "--input takes any bytes");
+    order.add_argv(i.args[n]);
+  }
+  order.set_input(i.value("--input").value_or(""));
+  order.set_timeout_ms(usual_command_ms);
+  order.set_last(i.has("--last"));
+  if (!i.has(has_time_limit)) return order;
+  const auto ms = parse_duration_ms(i.value("--timeout").value_or(""));
+  if (!ms) return at_flag("--timeout", ms.error());
+  if (*ms == 0 || *ms > guest_limits::command_ms)
+    return refuse("--timeout must be more than 0, and at most 24h");
+  order.set_timeout_ms(static_cast<std::uint32_t>(*ms));
+  return order;
+}
+
+tl::expected<std::pair<copy_end, copy_end>, error> ends_of_copy(const invocation& i) {
+  std::pair ends{end_in(i.args[0]), end_in(i.args[1])};
+  if (ends.first.vm.empty() == ends.second.vm.empty())
+    return refuse(
+        "vm copy needs one file in a VM, as VM:/PATH, and one on this machine",
+        "such as `vm copy app.conf web:/etc/`; write ./a:b for a local name with a colon");
+  const auto& inside = ends.first.vm.empty() ? ends.second : ends.first;
+  auto about = i;
+  about.args = {inside.vm};
+  if (auto ok = check_vm(about); !ok) return tl::unexpected(ok.error());
+  if (!inside.path.starts_with('/') || !is_plain_text(inside.path))
+    return refuse(build::quoted(inside.path) + " is not an absolute path in UTF-8",
+                  "such as " + inside.vm + ":/tmp/");
+  return ends;
+}
+
+// ---------------------------------------------------------------- until it has ended
+
+task::step guest_run::ask() const {
+  pb::Query query;
+  auto& exec = *query.mutable_guest_exec();
+  exec = order_;
+  exec.set_wait_ms(waits_at_node_ms);
+  return send_one(ask_guest(query, exec_answer_ms));
+}
+
+std::optional<task::step> guest_run::take(command_result& got, task_clock now) {
+  if (got.ok()) {
+    if (got.answer->guest_output().ended()) return std::nullopt;
+    order_.set_step(pb::GuestExec::WAIT);
+    order_.clear_argv();
+    order_.clear_input();
+    patience_ = deadline{now, patience_ms};
+    return ask();
+  }
+  if (!patience_) return wait_for_guest(got.failure, now);
+  // What a node says with an index is what came of the command.
+  const auto code = got.failure.code;
+  const bool is_lost = !got.index && (is_passing(got) || code == errc::no_leader ||
+                                      code == errc::not_leader || code == errc::leadership_lost);
+  if (is_lost && !patience_->passed(now))
+    return task::step{.what = task::step::kind::wait, .wait_ms = exec_again_ms};
+  // It has been started: no error may say that nothing was done.
+  if (outcome_of(code) == outcome::fail) {
+    got.failure.code = errc::connection_lost;
+    got.failure.message =
+        "the command was started, and its end is not known: " + got.failure.message;
+  }
+  return std::nullopt;
+}
+
+std::optional<task::step> guest_run::wait_for_guest(const error& refusal, task_clock now) {
+  if (refusal.code != errc::invalid_state || refusal.retry_after_ms == 0) return std::nullopt;
+  if (!comes_) comes_ = deadline{now, comes_ms_};
+  if (comes_->passed(now)) return std::nullopt;
+  pause_ms_ = std::clamp(pause_ms_ + pause_ms_ / 4, guest_limits::ask_again_ms, guest_pause_max_ms);
+  return task::step{.what = task::step::kind::wait,
+                    .wait_ms = pause_ms_,
+                    .progress = "waiting: " + printable(refusal.message)};
+}
+
+request guest_run::cancel() const {
+  pb::Query query;
+  auto& exec = *query.mutable_guest_exec();
+  exec.set_tenant(order_.tenant());
+  exec.set_name(order_.name());
+  exec.set_id(order_.id());
+  exec.set_step(pb::GuestExec::CANCEL);
+  return ask_guest(query, exec_answer_ms);
+}
+
+// ---------------------------------------------------------------- what came of it
+
+std::string errors_of_guest(const command_result& r) {
+  if (!r.ok() || !r.answer) return {};
+  const auto& o = r.answer->guest_output();
+  if (!o.truncated()) return o.err();
+  return o.err() + (o.err().empty() || o.err().ends_with('\n') ? "" : "\n") +
+         "note: output beyond " + format_size(guest_limits::output_bytes) +
+         " was dropped: write it to a file, and see `help vm copy`\n";
+}
+
+int exit_code_of(const command_result& r) {
+  constexpr std::uint32_t highest = 255;
+  if (!r.ok() || !r.answer) return ctl_exit_code(r.failure.code);
+  return static_cast<int>(std::min(r.answer->guest_output().exit_code(), highest));
+}
+
+const noun& guest_noun() {
+  static const noun all{
+      .commands = {command_spec{"vm", "exec", exec_args, exec_flags,
+                                "run a command in a VM, by the guest's agent",
+                                "vm exec db -- df -h", action::request, vm_exec, make_guest_exec},
+                   command_spec{"vm", "copy", copy_args, copy_flags,
+                                "copy a file into a VM or out of it, by the guest's agent",
+                                "vm copy app.conf web:/etc/", action::request, vm_copy,
+                                make_guest_copy}},
+      .views = {plain_view<&pb::Answer::guest_output, output_text, output_json>(
+                    pb::Answer::kGuestOutputFieldNumber),
+                plain_view<&pb::Answer::guest_piece, copied_text, copied_json>(
+                    pb::Answer::kGuestPieceFieldNumber)}};
+  return all;
+}
+
+}  // namespace blixard::repl

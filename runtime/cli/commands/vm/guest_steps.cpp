@@ -1,0 +1,356 @@
+// The steps of `vm exec` and `vm copy`. A copy is made of commands and pieces:
+//
+//   into a VM   make an empty file beside the target ─► write its pieces ─► rename it
+//   out of one  ask for size and mode ─► read its pieces ─► rename the local file
+//
+// So the target is the old file or all of the new one, and nobody else can read the new one
+// meanwhile. The agent alone could do neither: it makes files that everybody may write. Over HTTP a
+// stream (file_stream.hpp) stands for the local file.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <charconv>
+#include <filesystem>
+#include <initializer_list>
+#include <utility>
+
+#include "messages/guest_limits.hpp"
+#include "messages/unique_fd.hpp"
+#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/vm/guest_run.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/file_stream.hpp"
+#include "runtime/cli/core/node_job.hpp"
+
+namespace blixard::repl {
+namespace {
+
+class guest_exec final : public procedure {
+ public:
+  explicit guest_exec(const procedure_plan& plan) : order_(exec_order(plan.inv)) {
+    if (!order_) return;
+    // The same operation again is the same command to its node.
+    const auto& op = plan.op;
+    const auto id =
+        op.client.empty() ? random_bits() : hash_text(op.client + "/" + std::to_string(op.seq));
+    order_->set_id(id | 1U);
+    run_.emplace(*order_, std::min(order_->timeout_ms(), guest_run::guest_comes_ms));
+  }
+
+  task::step start(task_clock /*now*/) override {
+    return run_ ? run_->ask() : finish_with(order_.error());
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    auto next = run_->take(got, now);
+    return next ? std::move(*next) : finish_with(std::move(got));
+  }
+  task::step on_timer(task_clock /*now*/) override { return run_->ask(); }
+  std::vector<request> last_words() override {
+    return run_ ? std::vector{run_->cancel()} : std::vector<request>{};
+  }
+
+ private:
+  tl::expected<pb::GuestExec, error> order_;
+  std::optional<guest_run> run_;
+};
+
+// ---------------------------------------------------------------- a copy
+
+constexpr std::uint32_t script_ms = 120'000;
+constexpr std::uint32_t piece_ms = 60'000;
+constexpr int piece_tries = 5;
+constexpr std::uint32_t piece_again_ms = 1000;
+/// Of a file that says that it is empty, as those of /proc do.
+constexpr std::uint64_t unsized_max_bytes = std::uint64_t{16} << 20U;
+constexpr unsigned mode_bits = 0777;
+constexpr unsigned usual_mode = 0644;
+
+// Their exit codes are those of `ctl`.
+constexpr std::uint32_t exit_not_found = 3;
+/// $1: target, $2: the file's name, $3: what its name ends with until it is whole. Prints the
+/// target.
+constexpr const char* begin_script = R"sh(to=$1
+[ ! -d "$to" ] || to=${to%/}/$2
+[ ! -L "$to" ] || to=$(readlink -f "$to") || exit
+[ -d "${to%/*}/" ] || { echo "there is no folder ${to%/*}" >&2; exit 3; }
+[ ! -e "$to" ] || [ -f "$to" ] || { echo "$to is not a regular file" >&2; exit 2; }
+umask 077; set -C; : >"${to%/*}/.${to##*/}$3" && printf %s "$to")sh";
+/// $1: what was written, $2: target, $3: mode. A file that is replaced passes on owner and mode.
+constexpr const char* end_script = R"sh(set -e; mode=$3
+if [ -e "$2" ]; then mode=$(stat -c %a "$2"); chown "$(stat -c %u:%g "$2")" "$1"; fi
+chmod "$mode" "$1"; sync "$1"; mv -f "$1" "$2")sh";
+constexpr const char* drop_script = R"sh(rm -f "$1")sh";
+constexpr const char* look_script = R"sh([ -e "$1" ] || { echo "there is no file $1" >&2; exit 3; }
+[ -f "$1" ] || { echo "$1 is not a regular file" >&2; exit 2; }
+stat -L -c '%s %a' "$1")sh";
+
+std::string base_name(const std::string& path) { return path.substr(path.rfind('/') + 1); }
+
+/// What both directions share: scripts, pieces and their repetition.
+class guest_copy : public procedure {
+ public:
+  guest_copy(const invocation& i, copy_end inside, const std::string& local)
+      : inside_(std::move(inside)),
+        local_(expand_home(local, home_directory())),
+        stream_(i.stream),
+        tenant_(build::tenant_of(i)) {}
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) final {
+    auto got = result_of(r);
+    if (!run_) return take_piece(got);
+    if (auto next = run_->take(got, now)) return std::move(*next);
+    run_.reset();
+    if (failed_) return finish_with(*failed_);
+    if (!got.ok()) return fail(got.failure);
+    const auto& said = got.answer->guest_output();
+    if (said.exit_code() == 0) return script_ended(said.out());
+    return fail(
+        make_error(said.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
+                   "in VM '" + inside_.vm +
+                       "': " + build::shown(said.err().substr(0, said.err().find('\n')))));
+  }
+  task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_piece(); }
+  std::vector<request> last_words() final {
+    return unfinished_.empty() ? std::vector<request>{} : run(drop_script, {unfinished_}).send;
+  }
+
+ protected:
+  [[nodiscard]] virtual task::step script_ended(const std::string& printed) = 0;
+  /// The one at done_, or what follows the last.
+  [[nodiscard]] virtual task::step next_piece() = 0;
+  [[nodiscard]] virtual tl::expected<void, error> piece_ended(const pb::GuestPiece& piece) = 0;
+
+  [[nodiscard]] task::step run(const char* script, std::initializer_list<std::string> words) {
+    pb::GuestExec order;
+    order.set_tenant(tenant_);
+    order.set_name(inside_.vm);
+    order.set_id(random_bits() | 1U);
+    order.set_timeout_ms(script_ms);
+    for (const char* word : {"/bin/sh", "-c", script, "sh"}) order.add_argv(word);
+    for (const auto& word : words) order.add_argv(word);
+    return run_.emplace(std::move(order)).ask();
+  }
+
+  [[nodiscard]] task::step send(pb::GuestFile piece) const {
+    piece.set_tenant(tenant_);
+    piece.set_name(inside_.vm);
+    piece.set_offset(done_);
+    pb::Query query;
+    *query.mutable_guest_file() = std::move(piece);
+    auto out = send_one(ask_guest(query, piece_ms));
+    if (done_ != 0) out.progress = format_size(done_) + " of " + format_size(size_);
+    return out;
+  }
+
+  /// Behind taking away what was begun in the guest.
+  [[nodiscard]] task::step fail(const error& why) {
+    if (unfinished_.empty()) return finish_with(why);
+    failed_ = why;
+    return run(drop_script, {std::exchange(unfinished_, {})});
+  }
+
+  [[nodiscard]] task::step copied(const std::string& to) const {
+    auto all = std::make_shared<pb::Answer>();
+    all->mutable_guest_piece()->set_bytes(done_);
+    all->mutable_guest_piece()->set_path(to);
+    return finish_with(command_result{.answer = std::move(all)});
+  }
+
+  const copy_end inside_;
+  std::string local_;
+  file_stream* const stream_;  // instead of that
+  std::string unfinished_;     // a file in the guest
+  std::uint64_t size_ = 0;
+  std::uint64_t done_ = 0;
+
+ private:
+  task::step take_piece(const command_result& got) {
+    if (!got.ok() && is_passing(got) && ++tries_ < piece_tries)
+      return {.what = task::step::kind::wait, .wait_ms = piece_again_ms};
+    if (!got.ok()) return fail(got.failure);
+    tries_ = 0;
+    if (const auto ok = piece_ended(got.answer->guest_piece()); !ok) return fail(ok.error());
+    return next_piece();
+  }
+
+  const std::string tenant_;
+  std::optional<guest_run> run_;
+  std::optional<error> failed_;
+  int tries_ = 0;
+};
+
+class copy_into_guest final : public guest_copy {
+ public:
+  using guest_copy::guest_copy;
+
+  task::step start(task_clock /*now*/) override {
+    if (stream_ != nullptr) return start_from_stream();
+    file_ = unique_fd{::open(local_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK)};
+    if (!file_ || ::fstat(file_.get(), &was_) != 0) {
+      const auto code = errno == ENOENT ? errc::not_found : errc::invalid_argument;
+      return finish_with(make_error(code, system_error("cannot read " + local_).message));
+    }
+    if (!S_ISREG(was_.st_mode) || !is_utf8(local_))
+      return finish_with(make_error(errc::invalid_argument,
+                                    local_ + " is not a regular file with a name in UTF-8",
+                                    "pack a folder with tar, and unpack it in the guest"));
+    size_ = static_cast<std::uint64_t>(was_.st_size);
+    return run(begin_script, {inside_.path, base_name(local_), temporary_});
+  }
+
+ private:
+  /// A stream has neither name nor mode.
+  task::step start_from_stream() {
+    if (inside_.path.ends_with('/'))
+      return finish_with(make_error(errc::invalid_argument, "the file needs a name in the guest",
+                                    "such as " + inside_.vm + ":/tmp/app.conf"));
+    size_ = stream_->unread();
+    was_.st_mode = usual_mode;
+    return run(begin_script, {inside_.path, "", temporary_});
+  }
+
+  task::step script_ended(const std::string& printed) override {
+    if (!target_.empty()) return copied(inside_.vm + ":" + target_);
+    if (!printed.starts_with('/') || !is_utf8(printed) || printed.size() > guest_limits::path_bytes)
+      return fail(make_error(errc::invalid_argument, "the guest has named no file to write to"));
+    target_ = printed;
+    unfinished_ = target_.substr(0, target_.rfind('/') + 1) + "." + base_name(target_) + temporary_;
+    return next_piece();
+  }
+
+  /// Nothing: it is not the file that it was.
+  [[nodiscard]] std::optional<std::string> read_local(std::size_t bytes) const {
+    std::string data(bytes, '\0');
+    struct stat is {};
+    const auto n = ::pread(file_.get(), data.data(), data.size(), static_cast<off_t>(done_));
+    if (n != static_cast<ssize_t>(data.size()) || ::fstat(file_.get(), &is) != 0 ||
+        is.st_mtim.tv_sec != was_.st_mtim.tv_sec || is.st_mtim.tv_nsec != was_.st_mtim.tv_nsec)
+      return std::nullopt;
+    return data;
+  }
+
+  task::step next_piece() override {
+    const auto bytes = std::min<std::uint64_t>(guest_limits::piece_bytes, size_ - done_);
+    if (!data_) data_ = stream_ != nullptr ? stream_->take(bytes) : read_local(bytes);
+    if (!data_ && stream_ != nullptr) return wait_for_stream();
+    if (!data_)
+      return fail(make_error(errc::conflict, local_ + " has changed while it was copied"));
+    if (data_->empty()) {
+      const auto mode = was_.st_mode & mode_bits;
+      const auto octal = std::to_string((mode >> 6U) * 100 + (mode >> 3U & 7U) * 10 + (mode & 7U));
+      return run(end_script, {unfinished_, target_, octal});
+    }
+    pb::GuestFile piece;
+    piece.set_path(unfinished_);
+    piece.set_data(*data_);
+    return send(std::move(piece));
+  }
+
+  tl::expected<void, error> piece_ended(const pb::GuestPiece& /*piece*/) override {
+    done_ += data_->size();
+    data_.reset();
+    return {};
+  }
+
+  const std::string temporary_ = ".blixard-" + hex_digits(random_bits());
+  unique_fd file_;
+  struct stat was_ {};
+  std::string target_;
+  std::optional<std::string> data_;  // at done_, until the guest has it
+};
+
+class copy_out_of_guest final : public guest_copy {
+ public:
+  using guest_copy::guest_copy;
+
+  task::step start(task_clock /*now*/) override {
+    namespace fs = std::filesystem;
+    std::error_code unknown;
+    if (stream_ == nullptr && fs::is_directory(local_, unknown))
+      local_ = (fs::path{local_} / base_name(inside_.path)).string();
+    return run(look_script, {inside_.path});
+  }
+
+ private:
+  /// A guest says the size, and gets no more room on this machine than it said.
+  task::step script_ended(const std::string& printed) override {
+    const auto* const last = printed.data() + printed.size();
+    const auto size = std::from_chars(printed.data(), last, size_);
+    unsigned mode = 0;
+    if (size.ec != std::errc{} || size.ptr == last ||
+        std::from_chars(size.ptr + 1, last, mode, 8).ec != std::errc{})
+      return fail(make_error(errc::invalid_argument, "the guest has not said how large it is"));
+    if (stream_ != nullptr) return next_piece();
+    std::error_code unknown;
+    const auto there = std::filesystem::status(local_, unknown);
+    if (local_.empty() || (exists(there) && !is_regular_file(there)))
+      return fail(make_error(errc::invalid_argument, local_ + " is not a regular file"));
+    if (exists(there)) mode = static_cast<unsigned>(there.permissions());
+    file_.emplace(local_, mode & mode_bits, local_ + ".blixard-" + hex_digits(random_bits()));
+    if (const auto begun = file_->begin(); !begun) return fail(begun.error());
+    return next_piece();
+  }
+
+  [[nodiscard]] std::uint32_t wanted() const {
+    const auto left = (size_ == 0 ? unsized_max_bytes : size_) - done_;
+    return static_cast<std::uint32_t>(std::min<std::uint64_t>(guest_limits::piece_bytes, left));
+  }
+
+  task::step next_piece() override {
+    if (!is_over_ && wanted() != 0) {
+      if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
+      pb::GuestFile piece;
+      piece.set_path(inside_.path);
+      piece.set_read_bytes(wanted());
+      return send(std::move(piece));
+    }
+    if (size_ == 0 && !is_over_)
+      return fail(make_error(errc::too_large, inside_.path + " has no size, and does not end"));
+    if (stream_ != nullptr) return copied(local_);
+    if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
+      return fail(placed.error());
+    return copied(local_);
+  }
+
+  tl::expected<void, error> piece_ended(const pb::GuestPiece& piece) override {
+    const auto data = std::string_view{piece.data()}.substr(0, wanted());
+    is_over_ = data.empty();
+    const auto at = std::exchange(done_, done_ + data.size());
+    if (stream_ == nullptr) return file_->write(at, data);
+    // Without its size: a file may be shorter than it says, as those of /sys are.
+    if (at == 0) stream_->open(base_name(inside_.path), std::nullopt);
+    stream_->write(data);
+    return {};
+  }
+
+  std::optional<new_file> file_;
+  bool is_over_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> make_guest_exec(const procedure_plan& plan) {
+  return std::make_unique<guest_exec>(plan);
+}
+
+std::unique_ptr<procedure> make_guest_copy(const procedure_plan& plan) {
+  const auto ends = ends_of_copy(plan.inv);
+  if (!ends) return nullptr;  // as one request, which says what is wrong
+  const auto& [from, to] = *ends;
+  if (from.vm.empty())
+    return within_time_limit(plan, std::make_unique<copy_into_guest>(plan.inv, to, from.path));
+  return within_time_limit(plan, std::make_unique<copy_out_of_guest>(plan.inv, from, to.path));
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,119 @@
+#include "runtime/cli/commands/vm/next_start.hpp"
+
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/vm/vm_cpu.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/commands/vm/vm_network.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// What comes, and what is there until then.
+class changes {
+ public:
+  void add(bool differs, const std::string& what, const std::string& then, const std::string& now) {
+    const auto said = [](const std::string& value) { return value.empty() ? "none" : value; };
+    if (differs) say(what + said(then) + " instead of " + said(now));
+  }
+  void say(const std::string& change) { text_ += (text_.empty() ? "" : ", ") + change; }
+  [[nodiscard]] const std::string& text() const noexcept { return text_; }
+
+ private:
+  std::string text_;
+};
+
+std::string forwards_of(const pb::VmSpec& spec) {
+  std::string out;
+  for (const auto& p : spec.ports())
+    out +=
+        (out.empty() ? "" : ", ") + std::to_string(p.host()) + " -> " + std::to_string(p.guest());
+  return out;
+}
+
+std::string command_line_text(const pb::ProcessImage& process) {
+  std::string out;
+  for (const auto& v : process.env()) out += quote_word(v.key() + "=" + v.value()) + " ";
+  for (const auto& word : process.argv()) out += quote_word(word) + " ";
+  if (!out.empty()) out.pop_back();
+  return out;
+}
+
+/// What its node could not change while the VM ran.
+void add_size(const pb::Vm& vm, changes& to) {
+  if (!vm.has_runs_as()) return;
+  const auto& has = vm.runs_as();
+  const auto& gets = vm.spec();
+  if (has.vcpus() != gets.vcpus())
+    to.say(std::to_string(gets.vcpus()) + " vcpus instead of " + std::to_string(has.vcpus()));
+  if (has.memory_bytes() != gets.memory_bytes())
+    to.say(format_size(gets.memory_bytes()) + " of memory instead of " +
+           format_size(has.memory_bytes()));
+  to.add(forwards_of(has) != forwards_of(gets), "ports ", forwards_of(gets), forwards_of(has));
+}
+
+/// What no node could.
+void add_next(const pb::Vm& vm, changes& to) {
+  const auto& has = vm.spec();
+  const auto& next = vm.next();
+  if (next.copies() != 0)
+    to.say("copies of its disk on " + std::to_string(next.copies()) + " nodes");
+  to.add(next.has_copy_lag_seconds(), "copy lag ", std::to_string(next.copy_lag_seconds()) + " s",
+         std::to_string(has.copy_lag_seconds()) + " s");
+  pb::Vm then;
+  *then.mutable_nics() = next.nics();
+  const bool has_other_macs = !next.nics().empty() && given_macs_text(then) != given_macs_text(vm);
+  to.add(!next.nics().empty() && (!has_other_macs || addresses_text(then) != addresses_text(vm)),
+         "address ", addresses_text(then), addresses_text(vm));
+  to.add(has_other_macs, "MAC address ", given_macs_text(then), given_macs_text(vm));
+  if (next.has_screen()) to.say(next.screen() ? "a screen" : "no screen");
+  const auto& boots = next.qemu();
+  if (next.has_qemu()) {
+    to.add(boots.kernel() != has.qemu().kernel(), "kernel ", boots.kernel(), has.qemu().kernel());
+    to.add(boots.initrd() != has.qemu().initrd(), "initrd ", boots.initrd(), has.qemu().initrd());
+    to.add(boots.append() != has.qemu().append(), "append ", boots.append(), has.qemu().append());
+  }
+  to.add(next.has_process(), "command ", command_line_text(next.process()),
+         command_line_text(has.process()));
+}
+
+}  // namespace
+
+std::string next_start_text(const pb::Vm& vm) {
+  changes out;
+  if (vm.desired() == pb::DESIRED_DELETED) return {};  // there is no next one
+  add_size(vm, out);
+  if (const auto cpu = next_cpu_text(vm); !cpu.empty()) out.say(cpu);
+  add_next(vm, out);
+  if (const auto devices = next_devices_text(vm); !devices.empty()) out.say(devices);
+  if (vm.outgrown() && vm.node() != 0 && vm.desired() != pb::DESIRED_STOPPED)
+    out.say("on another node: '" +
+            command_about("vm restart", vm.spec().tenant(), vm.spec().name()) + "' moves it there");
+  return out.text();
+}
+
+json next_start_json(const pb::Vm& vm) {
+  if (!vm.has_next()) return nullptr;
+  const auto& next = vm.next();
+  json out = json::object();
+  if (next.copies() != 0) out["copies"] = next.copies();
+  if (next.has_copy_lag_seconds()) out["copy_lag_seconds"] = next.copy_lag_seconds();
+  if (next.has_screen()) out["screen"] = next.screen();
+  pb::Vm then;
+  *then.mutable_nics() = next.nics();
+  if (!next.nics().empty()) out["nics"] = nics_json(then);
+  if (next.has_qemu()) {
+    out["kernel"] = next.qemu().kernel();
+    out["initrd"] = next.qemu().initrd();
+    out["append"] = next.qemu().append();
+  }
+  add_next_devices(vm, out);
+  if (!next.has_process()) return out;
+  const auto& argv = next.process().argv();
+  out["command"] = json(std::vector(argv.begin(), argv.end()));
+  out["env"] = labels_json(next.process().env());
+  return out;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,191 @@
+// `vm screen`: its row of the grammar, and the picture on its way from the VM's node into a file,
+// which appears when it is whole. `--open` is runtime/cli/shell/viewer.hpp.
+#include "runtime/cli/commands/vm/screen.hpp"
+
+#include <array>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "runtime/backups/archive/atomic_file.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/file_stream.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// Twice what the card's memory holds.
+constexpr std::uint64_t picture_max_bytes = std::uint64_t{32} << 20U;
+
+constexpr std::array screen_args{
+    arg_spec{.name = "NAME", .kind = completes::vm},
+    arg_spec{.name = "FILE", .kind = completes::file, .optional = true}};
+constexpr std::array screen_flags{
+    flag_spec{.name = "--open", .help = "show it live in a VNC viewer, with keyboard and mouse"},
+    tenant};
+
+request ask_screen(const pb::ScreenCall& call, std::uint32_t timeout_ms) {
+  pb::Query query;
+  *query.mutable_screen() = call;
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  return build::make_request(frame_kind::query, query, c);
+}
+
+build::result vm_screen(const invocation& i, const request_context& c) {
+  if (i.has("--open"))
+    return build::refuse("a viewer cannot be opened from here",
+                         "in a terminal: blixard vm screen " + i.args[0] + " --open",
+                         errc::unsupported);
+  return screen_call_of(i).map([&](const auto& call) { return ask_screen(call, c.timeout_ms); });
+}
+
+/// Width and height stand at 16 and 20 in every PNG.
+std::uint32_t png_number_at(std::string_view png, std::size_t offset) {
+  std::uint32_t out = 0;
+  for (const char c : png.substr(offset, 4)) out = out << 8U | static_cast<unsigned char>(c);
+  return out;
+}
+
+class picture_taking final : public procedure {
+ public:
+  picture_taking(const procedure_plan& plan, pb::ScreenCall call)
+      : call_(std::move(call)),
+        timeout_ms_(plan.timeout_ms),
+        stream_(plan.inv.stream),
+        path_(expand_home(std::string{plan.inv.arg(1)}, home_directory())) {}
+
+  task::step start(task_clock /*now*/) override {
+    namespace fs = std::filesystem;
+    const auto usual = call_.name() + ".png";
+    if (stream_ != nullptr || path_.empty()) path_ = usual;
+    if (stream_ != nullptr) return next_piece();
+    std::error_code unknown;
+    if (fs::is_directory(path_, unknown)) path_ = (fs::path{path_} / usual).string();
+    const auto there = fs::status(path_, unknown);
+    if (const auto folder = fs::path{path_}.parent_path();
+        !folder.empty() && fs::status(folder, unknown).type() == fs::file_type::not_found)
+      return finish_with(
+          make_error(errc::not_found, "there is no folder " + build::shown(folder.string())));
+    if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
+      return finish_with(
+          make_error(errc::invalid_argument,
+                     build::shown(path_) + " is not a regular file with a name in UTF-8"));
+    constexpr mode_t usual_mode = 0640;
+    file_.emplace(path_, usual_mode, path_ + ".blixard-" + hex_digits(random_bits()));
+    const auto begun = file_->begin();
+    return begun ? next_piece() : finish_with(begun.error());
+  }
+
+  task::step on_reply(const reply& r, task_clock /*now*/, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    if (!got.ok()) return finish_with(std::move(got));
+    if (const auto why = screen_failure_of(got); why.code != errc::ok) return finish_with(why);
+    const auto ok = put(got.answer->screen());
+    return ok ? next_piece() : finish_with(ok.error());
+  }
+
+  task::step on_timer(task_clock /*now*/) override { return next_piece(); }
+
+ private:
+  tl::expected<void, error> put(const pb::ScreenPiece& piece) {
+    constexpr std::size_t head_bytes = 24;
+    const std::string_view data = piece.data();
+    const auto at = call_.offset();
+    if (at == 0) whole_.set_bytes(piece.bytes());
+    if (data.size() < (at == 0 ? head_bytes : 1) || at + data.size() > whole_.bytes() ||
+        whole_.bytes() > picture_max_bytes)
+      return tl::unexpected(
+          make_error(errc::internal, "what the VM's node has sent is no picture"));
+    if (at == 0) {
+      whole_.set_width(png_number_at(data, 16));
+      whole_.set_height(png_number_at(data, 20));
+      if (stream_ != nullptr) stream_->open(path_, whole_.bytes());
+    }
+    call_.set_id(piece.id());
+    call_.set_offset(at + data.size());
+    if (file_) return file_->write(at, data);
+    stream_->write(data);
+    return {};
+  }
+
+  task::step next_piece() {
+    if (call_.offset() == 0 || call_.offset() < whole_.bytes()) {
+      if (stream_ != nullptr && !stream_->has_room()) return wait_for_stream();
+      return send_one(ask_screen(call_, timeout_ms_));
+    }
+    if (file_)
+      if (const auto placed = file_->end().and_then([&] { return file_->place(); }); !placed)
+        return finish_with(placed.error());
+    whole_.set_path(path_);
+    auto answer = std::make_shared<pb::Answer>();
+    *answer->mutable_screen() = whole_;
+    return finish_with(command_result{.answer = std::move(answer)});
+  }
+
+  pb::ScreenCall call_;  // for the next piece
+  const std::uint32_t timeout_ms_;
+  file_stream* const stream_;  // instead of the file
+  std::string path_;
+  std::optional<new_file> file_;
+  pb::ScreenPiece whole_;
+};
+
+std::unique_ptr<procedure> make_picture(const procedure_plan& plan) {
+  auto call = screen_call_of(plan.inv);
+  if (!call || plan.inv.has("--open")) return nullptr;  // as one request, which says what is wrong
+  return std::make_unique<picture_taking>(plan, std::move(*call));
+}
+
+std::string picture_text(const pb::ScreenPiece& p) {
+  return "wrote " + printable(p.path()) + ", " + std::to_string(p.width()) + " x " +
+         std::to_string(p.height()) + " pixels\n";
+}
+
+json picture_json(const pb::ScreenPiece& p) {
+  return {{"file", p.path()}, {"bytes", p.bytes()}, {"width", p.width()}, {"height", p.height()}};
+}
+
+}  // namespace
+
+bool is_vm_screen(const command_spec& c) { return c.build == vm_screen; }
+
+tl::expected<pb::ScreenCall, error> screen_call_of(const invocation& i) {
+  if (auto ok = build::check_vm(i); !ok) return tl::unexpected(ok.error());
+  if (i.has("--open") && i.args.size() > 1)
+    return build::refuse("--open writes no file", "leave out one of the two");
+  pb::ScreenCall call;
+  call.set_tenant(build::tenant_of(i));
+  call.set_name(i.args[0]);
+  return call;
+}
+
+error screen_failure_of(const command_result& r) {
+  if (!r.ok()) return r.failure;
+  if (r.answer->has_screen()) return make_error(errc::ok, {});
+  return make_error(errc::unsupported, "the VM's node does not support screens yet",
+                    "update that node");
+}
+
+const noun& screen_noun() {
+  static const noun all{
+      .commands = {command_spec{"vm", "screen", screen_args, screen_flags,
+                                "write a picture of a VM's screen to FILE [NAME.png]",
+                                "vm screen web", action::request, vm_screen, make_picture}},
+      .views = {plain_view<&pb::Answer::screen, picture_text, picture_json>(
+          pb::Answer::kScreenFieldNumber)}};
+  return all;
+}
+
+}  // namespace blixard::repl

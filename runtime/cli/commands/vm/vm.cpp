@@ -1,0 +1,344 @@
+// VMs: grammar, requests, answers. `vm create` is in vm_create.cpp, how a VM looks in vm_show.cpp.
+#include "runtime/cli/commands/vm/vm.hpp"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+#include "messages/domain/labels.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/limits.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/stats.hpp"
+#include "runtime/cli/commands/cluster/top.hpp"
+#include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/commands/data/vm_import.hpp"
+#include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/commands/vm/vm_migrate.hpp"
+#include "runtime/cli/commands/vm/vm_network.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/suspension.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+constexpr std::array vm_arg{arg_spec{.name = "NAME", .kind = completes::vm}};
+constexpr std::array vms_arg{arg_spec{.name = "NAME", .kind = completes::vm, .several = true}};
+constexpr std::array new_vm_arg{arg_spec{.name = "NAME", .kind = completes::name, .several = true}};
+constexpr std::string_view listed_phases =
+    "pending|scheduled|starting|running|paused|stopping|stopped|suspended|failed|deleting";
+constexpr flag_spec by_label{
+    .name = "--label",
+    .value = "K=V",
+    .help = "all VMs with this label, instead of names; also K, !K and K!=V",
+    .repeated = true};
+constexpr std::array vm_flags{by_label, tenant};
+constexpr flag_spec force{.name = "--force",
+                          .help = "switch it off at once, without asking the guest"};
+constexpr std::array stop_flags{force, by_label, tenant};
+constexpr std::array vm_delete_flags{
+    force,
+    flag_spec{.name = "--keep-disk", .help = "keep its disks, for another VM"},
+    flag_spec{.name = "--now", .help = "delete it for good, without the trash"},
+    by_label,
+    yes,
+    tenant};
+constexpr std::array start_flags{
+    flag_spec{.name = "--accept-loss",
+              .help = "skip unreachable disk copies: use an older copy, or an empty disk"},
+    flag_spec{.name = "--discard-memory", .help = "boot a suspended VM, as after a power cut"},
+    by_label, tenant};
+constexpr std::array vm_list_flags{
+    with_label,
+    flag_spec{
+        .name = "--node", .value = "NODE", .help = "only on this node", .kind = completes::node},
+    flag_spec{.name = "--phase",
+              .value = "PHASE",
+              .help = "only in this phase",
+              .kind = completes::choice,
+              .repeated = true,
+              .choices = listed_phases},
+    flag_spec{.name = "--tenant",
+              .value = "T",
+              .help = "only of this tenant [all]",
+              .kind = completes::name},
+    flag_spec{.name = "--sort",
+              .value = "BY",
+              .help = "what to sort by [name]",
+              .kind = completes::choice,
+              .choices = "name|node|phase|created|vcpus|memory"},
+    limit,
+    after,
+    stale};
+constexpr std::array read_vm_flags{tenant, stale};
+constexpr std::array explain_flags{reach, tenant, stale};
+constexpr std::array logs_flags{
+    flag_spec{.name = "-n", .value = "N", .help = "the last N lines [100]"},
+    flag_spec{.name = "--follow", .help = "also print new lines, until Ctrl-C"},
+    flag_spec{.name = "--after",
+              .value = "NEXT",
+              .help = "only new lines: `next` of the previous answer"},
+    tenant, stale};
+
+constexpr std::array console_flags{
+    flag_spec{.name = "--read-only", .help = "only watch: nothing that you type is sent"}, tenant};
+
+template <pb::VmActionKind Kind>
+result act(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Command command;
+  auto& action = *command.mutable_vm_action();
+  action.set_tenant(tenant_of(i));
+  action.set_name(i.args[0]);
+  action.set_action(Kind);
+  action.set_force(i.has("--force"));
+  action.set_accept_loss(i.has("--accept-loss"));
+  action.set_discard_memory(i.has("--discard-memory"));
+  action.set_keep_disks(i.has("--keep-disk"));
+  action.set_now(i.has("--now"));  // as members of earlier releases do anyway
+  return propose(frame_kind::command, command, c);
+}
+
+checked fill_list(const invocation& i, pb::VmList& list) {
+  list.set_tenant(i.value("--tenant").value_or(""));
+  if (const auto text = i.value("--node")) {
+    const auto node = node_number(*text);
+    if (!node) return at_flag("--node", node.error());
+    list.set_node(*node);
+  }
+  for (const auto& name : i.values("--phase")) {
+    if (name == suspended_phase)
+      list.set_suspended(true);
+    else
+      list.add_phases(phase_of_name(name));
+  }
+  if (auto ok = add_constraints(i, "--label", *list.mutable_labels()); !ok) return ok;
+  const auto limit = limit_flag(i);
+  if (!limit) return tl::unexpected(limit.error());
+  list.set_limit(*limit);
+  list.set_after(i.value("--after").value_or(""));
+  return {};
+}
+
+result vm_logs(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  const auto lines = number_flag(i, "-n", {1, 100'000}, 100);
+  if (!lines) return tl::unexpected(lines.error());
+  pb::Query query;
+  auto& logs = *query.mutable_vm_logs();
+  logs.set_tenant(tenant_of(i));
+  logs.set_name(i.args[0]);
+  logs.set_lines(static_cast<std::uint32_t>(*lines));
+  logs.set_after(i.value("--after").value_or(""));
+  return ask(query, i, c);
+}
+
+result vm_explain(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  if (i.has("--reach")) {
+    if (auto ok = fill_reach(i, *query.mutable_vm_reach()); !ok) return tl::unexpected(ok.error());
+    return ask(query, i, c);
+  }
+  query.mutable_vm_explain()->set_tenant(tenant_of(i));
+  query.mutable_vm_explain()->set_name(i.args[0]);
+  return ask(query, i, c);
+}
+
+// ---------------------------------------------------------------- answers
+
+std::string three_digits(double value) {
+  std::array<char, 32> text{};
+  const auto end = std::to_chars(text.begin(), text.end(), value, std::chars_format::fixed, 3).ptr;
+  return {text.data(), end};
+}
+
+/// Each VM of the group in a node's zone takes 1 from its score. Below 0 otherwise: see "Placement"
+/// in runtime/state/README.md.
+std::string candidate_text(const pb::Decision& d, const pb::NodeScore& c) {
+  const auto own_score = c.score() + c.zone_vms();
+  auto out = own_score < 0
+                 ? "only if no other fits: it gave this VM up, or the VM's group is full there"
+                 : "score " + three_digits(own_score);
+  if (d.spread().empty()) return out;
+  const auto zone = c.zone().empty() ? "no " + d.spread() : d.spread() + " " + c.zone();
+  const auto others = c.zone_vms() == 0   ? std::string{"no other VM"}
+                      : c.zone_vms() == 1 ? std::string{"1 other VM"}
+                                          : std::to_string(c.zone_vms()) + " other VMs";
+  return printable(zone) + ", with " + others + " of its group; " + out;
+}
+
+/// The decision for a VM: where it is or would go, then every node, the best first.
+std::string decision_text(const pb::Decision& d, const command_result& r, const invocation& inv) {
+  const auto& names = inv.names();
+  std::string out = std::string(inv.arg(0)) + ": ";
+  out += d.node() == 0 ? "fits nowhere" : "node " + names.of(d.node());
+  out += " (at index " + to_string(r.index) + ")";
+  const auto best = d.candidates_size() == 0 ? 0 : d.candidates(0).node();
+  if (d.node() != 0 && best != 0 && best != d.node())
+    out += "; placed now, it would go to node " + names.of(best);
+  out += "\n";
+  for (const auto& c : d.candidates())
+    out += "  node " + names.of(c.node()) + ": " + candidate_text(d, c) + "\n";
+  out += rejected_text(d.rejected(), names);
+  if (!d.fix().empty()) out += "fix: " + printable(d.fix()) + "\n";
+  return out;
+}
+
+/// `goes_on`: a last line without an end is continued by the next answer.
+std::string lines_text(const pb::TextLines& lines, bool goes_on) {
+  std::string out;
+  for (const auto& line : lines.lines()) out += line + "\n";
+  if (goes_on && lines.partial() && !out.empty()) out.pop_back();
+  return out;
+}
+
+json decision_json(const pb::Decision& d, std::string_view name, log_index index) {
+  json candidates = json::array();
+  for (const auto& c : d.candidates()) {
+    candidates.push_back({{"node", c.node()}, {"score", c.score()}});
+    if (!d.spread().empty())
+      candidates.back().update(json{{"zone", c.zone()}, {"zone_vms", c.zone_vms()}});
+  }
+  return {{"name", name},
+          {"node", d.node()},
+          {"index", index.value()},
+          {"candidates", std::move(candidates)},
+          {"rejected", rejected_json(d.rejected())},
+          {"fix", d.fix()}};
+}
+
+/// A console also says where the next question goes on (`vm logs --after`).
+json lines_json(const command_result& r, const invocation* inv) {
+  const auto& lines = r.answer->lines();
+  auto out = list_json("lines", lines.lines(), [](const std::string& l) { return json(l); });
+  if (lines.next().empty()) return out;
+  out["next"] = lines.next();
+  out["skipped"] = lines.skipped();
+  out["partial"] = lines.partial();
+  out["truncated"] = inv != nullptr && lacks_older_lines(r, *inv);
+  return out;
+}
+
+}  // namespace
+
+result build::vm_list(const invocation& i, const request_context& c) {
+  pb::Query query;
+  if (auto ok = fill_list(i, *query.mutable_vm_list()); !ok) return tl::unexpected(ok.error());
+  return ask(query, i, c);
+}
+
+result build::vm_show(const invocation& i, const request_context& c) {
+  if (auto ok = check_vm(i); !ok) return tl::unexpected(ok.error());
+  pb::Query query;
+  query.mutable_vm_show()->set_tenant(tenant_of(i));
+  query.mutable_vm_show()->set_name(i.args[0]);
+  return ask(query, i, c);
+}
+
+void build::drop_unlisted(const invocation& list, pb::VmItems& items) {
+  pb::VmList wanted;
+  if (!fill_list(list, wanted)) return;  // nothing was asked then
+  const auto is_other = [&](const pb::Vm& vm) {
+    return (wanted.node() != 0 && wanted.node() != vm.node()) ||
+           (!wanted.tenant().empty() && wanted.tenant() != vm.spec().tenant()) ||
+           !is_in_phases(vm, wanted) || !satisfies(vm.spec().labels(), wanted.labels());
+  };
+  auto& vms = *items.mutable_vms();
+  vms.erase(std::remove_if(vms.begin(), vms.end(), is_other), vms.end());
+}
+
+namespace {
+
+std::vector<view> vm_views() {
+  return {vm_top_view(),
+          vm_figures_view(),
+          import_report_view(),
+          {pb::Answer::kVmFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             if (inv.spec->verb == "undelete") return undeleted_text(r, inv.names());
+             const auto& vm = r.answer->vm();
+             return inv.spec->verb == "show" ? vm_text(vm, inv.names()) : vm_line(vm, inv.names());
+           },
+           [](const command_result& r, const invocation*) { return vm_json(r.answer->vm()); }},
+          {pb::Answer::kVmsFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t columns) {
+             return vms_text(r.answer->vms(), inv, columns);
+           },
+           [](const command_result& r, const invocation*) {
+             const auto& items = r.answer->vms();
+             return page_json("vms", items.vms(), vm_json, items.truncated(), items.next());
+           }},
+          {pb::Answer::kDecisionFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             return decision_text(r.answer->decision(), r, inv);
+           },
+           [](const command_result& r, const invocation* inv) -> json {
+             return decision_json(r.answer->decision(), inv == nullptr ? "" : inv->arg(0), r.index);
+           }},
+          {pb::Answer::kLinesFieldNumber,
+           [](const command_result& r, const invocation& inv, std::size_t) {
+             return lines_text(r.answer->lines(), inv.has("--follow"));
+           },
+           [](const command_result& r, const invocation* inv) { return lines_json(r, inv); }}};
+}
+
+}  // namespace
+
+const noun& vm_noun() {
+  static const noun all{
+      .commands =
+          {command_spec{"vm", "create", new_vm_arg, create_flags(),
+                        "create a VM, or many as job-{1..50}; place and start it",
+                        "vm create web --vcpus 2 --memory 512M", action::request, vm_create,
+                        make_vm_creation},
+           command_spec{"vm", "start", vms_arg, start_flags, "start stopped VMs", "vm start web",
+                        action::several, act<pb::VM_START>},
+           command_spec{"vm", "stop", vms_arg, stop_flags, "shut VMs down", "vm stop web db",
+                        action::several, act<pb::VM_STOP>},
+           command_spec{"vm", "restart", vms_arg, vm_flags, "restart VMs where they are",
+                        "vm restart web", action::several, act<pb::VM_RESTART>},
+           command_spec{"vm", "pause", vms_arg, vm_flags, "pause VMs", "vm pause web",
+                        action::several, act<pb::VM_PAUSE>},
+           command_spec{"vm", "suspend", vms_arg, vm_flags, "save the memory of VMs, and stop them",
+                        "vm suspend web", action::several, act<pb::VM_SUSPEND>},
+           command_spec{"vm", "resume", vms_arg, vm_flags, "continue paused or suspended VMs",
+                        "vm resume web", action::several, act<pb::VM_RESUME>},
+           command_spec{"vm", "set", vm_arg, set_flags(),
+                        "change a VM: at once, or from its next start on", "vm set db --memory 2G",
+                        action::request, vm_set, make_vm_setting},
+           command_spec{"vm", "move", vm_arg, move_flags,
+                        "move a VM to another node, while it runs if it can", "vm move db --to 2",
+                        action::request, vm_move, make_move},
+           command_spec{"vm", "delete", vms_arg, vm_delete_flags,
+                        "delete VMs, with their own disks", "vm delete web", action::several,
+                        act<pb::VM_DELETE>},
+           command_spec{"vm", "undelete", deleted_vm_arg, undelete_flags,
+                        "take a deleted VM back from the trash, with its disks", "vm undelete db",
+                        action::request, vm_undelete},
+           vm_import_command(),
+           command_spec{"vm", "list", no_args, vm_list_flags, "list all VMs", "vm list",
+                        action::request, vm_list, make_sorted_list},
+           command_spec{"vm", "show", vm_arg, read_vm_flags, "show everything about a VM",
+                        "vm show web", action::request, vm_show, make_vm_showing},
+           vm_top_command(), vm_figures_command(),
+           command_spec{"vm", "logs", vm_arg, logs_flags, "print the last lines of a VM's console",
+                        "vm logs web -n 20", action::follow, vm_logs},
+           command_spec{"vm", "console", vm_arg, console_flags,
+                        "open the console of a VM; Ctrl-] leaves it", "vm console web",
+                        action::console},
+           command_spec{"vm", "explain", vm_arg, explain_flags,
+                        "say why a VM runs where it runs, or nowhere", "vm explain web",
+                        action::request, vm_explain}},
+      .views = vm_views()};
+  return all;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,40 @@
+// What others need of the noun `vm` (INTERNAL to the command line).
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+
+namespace build {
+result vm_create(const invocation& i, const request_context& c);
+result vm_set(const invocation& i, const request_context& c);
+result vm_list(const invocation& i, const request_context& c);
+/// --port
+[[nodiscard]] checked add_ports(const invocation& i, pb::VmSpec& spec);
+}  // namespace build
+
+/// A VM in one line, all of it, and in a list.
+[[nodiscard]] std::string vm_line(const pb::Vm& vm, const node_names& names);
+[[nodiscard]] std::string vm_text(const pb::Vm& vm, const node_names& names);
+[[nodiscard]] std::string vms_text(const pb::VmItems& items, const invocation& list,
+                                   std::size_t columns);
+[[nodiscard]] json vm_json(const pb::Vm& vm);
+
+/// With --like or --if-missing; null: it is one request (vm_create.cpp).
+[[nodiscard]] std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan);
+/// Sets, and says what of it waits for the VM's next start (vm_set.cpp).
+[[nodiscard]] std::unique_ptr<procedure> make_vm_setting(const procedure_plan& plan);
+
+[[nodiscard]] std::string disks_text(const disk_items& disks, const invocation& inv,
+                                     std::size_t columns);
+[[nodiscard]] json disks_json(const disk_items& disks);
+
+}  // namespace blixard::repl

@@ -1,0 +1,75 @@
+#include "runtime/cli/commands/vm/vm_cpu.hpp"
+
+#include <vector>
+
+#include "messages/machines.hpp"
+#include "runtime/cli/commands/vm/firmware.hpp"
+
+namespace blixard::repl {
+namespace {
+
+bool is_no_machine(const pb::Vm& vm) {
+  return vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS;
+}
+
+bool has_guest_now(const pb::Vm& vm) {
+  return vm.has_started_as() && vm.node() != 0 && vm.phase() != pb::PHASE_SCHEDULED;
+}
+
+const pb::Machine& machine_of(const pb::Vm& vm) {
+  return has_guest_now(vm) ? vm.started_as() : vm.machine();
+}
+
+/// A VM of the first releases has what its host has, as if it had asked for that.
+std::string cpu_asked_for(const pb::Vm& vm) {
+  if (!vm.spec().cpu().empty()) return vm.spec().cpu();
+  return std::string{vm.has_machine() ? auto_cpu : host_cpu};
+}
+
+std::string model_in(const pb::Machine& machine) {
+  return machine.cpu().empty() ? std::string{host_cpu} : machine.cpu();
+}
+
+/// No node has had it yet.
+bool is_to_be_chosen(const pb::Vm& vm) {
+  return vm.node() == 0 && vm.has_machine() && vm.machine().cpu().empty() &&
+         vm.spec().cpu() != host_cpu;
+}
+
+}  // namespace
+
+std::string cpu_text(const pb::Vm& vm) {
+  if (is_no_machine(vm)) return {};
+  if (is_to_be_chosen(vm)) return cpu_asked_for(vm);
+  const auto& has = machine_of(vm);
+  auto out = printable(model_in(has));
+  if (!has.type().empty()) out += ", machine " + printable(has.type());
+  if (cpu_asked_for(vm) == host_cpu && has.cpu().empty())
+    return out + "; it cannot move live: `--cpu auto` changes that";
+  return vm.spec().cpu().empty() ? out : out + "; --cpu " + printable(vm.spec().cpu());
+}
+
+json cpu_json(const pb::Vm& vm) {
+  if (is_no_machine(vm)) return nullptr;
+  return {{"wanted", cpu_asked_for(vm)},
+          {"model", is_to_be_chosen(vm) ? std::string{} : model_in(machine_of(vm))},
+          {"machine", machine_of(vm).type()}};
+}
+
+std::string next_cpu_text(const pb::Vm& vm) {
+  if (!has_guest_now(vm) || vm.started_as().cpu() == vm.machine().cpu()) return {};
+  return "CPU " + printable(model_in(vm.machine())) + " instead of " +
+         printable(model_in(vm.started_as()));
+}
+
+json qemu_json(const pb::Node& node) {
+  if (!node.has_qemu()) return nullptr;
+  const auto& has = node.qemu();
+  return {{"version", has.version()},
+          {"firmware", firmware_words(has)},
+          {"tpm", has.swtpm()},
+          {"cpus", json(std::vector(has.cpus().begin(), has.cpus().end()))},
+          {"machines", json(std::vector(has.types().begin(), has.types().end()))}};
+}
+
+}  // namespace blixard::repl

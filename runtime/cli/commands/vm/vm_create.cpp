@@ -1,0 +1,304 @@
+// `vm create`: mostly one request. What another VM was asked for is looked up first, and whether
+// one that is there is what a script asks for again is looked at behind a refusal.
+//
+//   --like VM      vm show VM ─► what it was asked for, and the flags ─► image show ─► vm create
+//   NAME...        all names and flags are checked ─► one such command for each (batch.cpp)
+//   --if-missing   vm create ─► refused ─► vm show NAME ─► is all of this so?
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "messages/domain/vm_job.hpp"
+#include "messages/domain/vm_pending.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/commands/vm/same_vm.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/commands/vm/vm_flags.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using namespace build;
+
+/// What `backup restore` calls the disks of a backup: "backup-" and 16 digits; `vm import`
+/// likewise.
+bool is_of_backup(std::string_view image) {
+  const std::string_view begin = image.starts_with("import-") ? "import-" : "backup-";
+  return image.starts_with(begin) && image.size() == begin.size() + hex_digits(0).size() &&
+         image.find_first_not_of("0123456789abcdef", begin.size()) == std::string_view::npos;
+}
+
+/// What a VM was asked for, but for what one VM alone can have: names, addresses, ports of hosts,
+/// what is on its disks.
+pb::VmSpec template_of(pb::Vm vm) {
+  take_next(vm);
+  pb::VmSpec out = vm.spec();
+  out.clear_attached_bytes();
+  out.clear_boots_own_disk();
+  if (out.screen()) out.clear_screen();  // the new one gets one if it can
+  if (is_of_backup(out.image())) out.clear_image();
+  out.clear_ports();
+  out.clear_new_tpm();
+  if (goes_on_exit(out)) out.mutable_restart()->clear_when();  // that came with it
+  out.clear_ttl_seconds();                                     // no VM goes by itself unasked
+  out.clear_on_exit();
+  out.clear_devices();
+  out.clear_publish();
+  for (auto& nic : *out.mutable_nics()) {
+    nic.clear_address();
+    nic.clear_mac();
+  }
+  out.clear_uuid();
+  if (out.has_first_boot()) out.mutable_first_boot()->clear_hostname();
+  if (out.has_qemu()) {
+    out.mutable_qemu()->clear_disk_image();
+    out.mutable_qemu()->clear_backing_images();
+  }
+  return out;
+}
+
+tl::expected<pb::VmSpec, error> spec_for(const invocation& i, pb::VmSpec spec) {
+  spec.set_name(i.args[0]);
+  spec.set_tenant(tenant_of(i));
+  spec.set_desired(i.has("--stopped") ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
+  const auto ok =
+      check_vm(i).and_then([&] { return fill_spec(i, spec, spec_of::new_vm); }).and_then([&] {
+        return fill_first_boot(i, spec);
+      });
+  if (!ok) return tl::unexpected(ok.error());
+  return spec;
+}
+
+/// None of several VMs is made where one of them, or all, would be refused for what was typed.
+checked check_several(const invocation& i) {
+  for (const char* flag : {"--ip", "--mac", "--uuid", "--hostname", "--publish", "--disk-image"})
+    if (i.has(flag))
+      return refuse(
+          std::string{flag} + " is for one VM, and " + std::to_string(i.args.size()) + " are named",
+          "leave it out, or create each VM with a command of its own");
+  invocation one = i;
+  for (const auto& name : i.args) {
+    one.args = {name};
+    if (auto ok = check_vm(one); !ok) return ok;
+  }
+  return spec_for(one, {}).map([](const pb::VmSpec&) {});
+}
+
+result create_request(const pb::VmSpec& spec, const invocation& i, const request_context& c) {
+  pb::Command command;
+  command.mutable_vm_create()->set_cold(i.has("--cold"));
+  *command.mutable_vm_create()->mutable_spec() = spec;
+  return propose(frame_kind::planned, command, c);
+}
+
+/// In `vm set` the first of these needs the second beside it, or takes back what that has said.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> go_together{
+    {{"--kernel", "--initrd"},
+     {"--initrd", "--kernel"},
+     {"--ssh-password", "--password-hash"},
+     {"--anti-affinity", "--max-per-node"},
+     {"--anti-affinity", "--soft"},
+     {"--anti-affinity", "--spread"},
+     {"--network", "--ip"}}};
+
+constexpr std::uint32_t newer_flags_level = 2;
+
+/// Members of earlier releases would leave out what it asks for, without a word.
+bool has_newer_flags(const invocation& i) {
+  if (i.has("--tpm") || i.has("--new-tpm") || i.has("--os") || i.has("--hardware")) return true;
+  if (has_device_flags(i)) return true;
+  if (i.has("--ttl") || i.has("--on-exit")) return true;
+  if (i.has("--mac") || i.has("--uuid")) return true;
+  return std::ranges::any_of(i.flags, [](const auto& flag) {
+    return flag.first == "--firmware" || flag.first == "--after" || flag.first == "--spread" ||
+           flag.first == "--cpu" || flag.first == "--on-host-stop" || flag.first == "--screen" ||
+           flag.first.starts_with("--health");
+  });
+}
+
+class vm_creation final : public procedure {
+ public:
+  explicit vm_creation(const procedure_plan& plan)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op) {}
+
+  task::step start(task_clock now) override {
+    if (creates_several(inv_))  // it is here only to be refused
+      if (const auto ok = check_several(inv_); !ok) return finish_with(ok.error());
+    const auto typed = spec_for(inv_, {});  // before anybody is asked
+    if (!typed) return finish_with(typed.error());
+    wanted_ = *typed;
+    if (!has_newer_flags(inv_)) return begin(now);
+    doing_ = work::ask_level;
+    return send_one(local_status(timeout_ms_));
+  }
+
+  task::step on_reply(const reply& r, task_clock now, std::size_t /*which*/) override {
+    auto got = result_of(r);
+    switch (doing_) {
+      case work::ask_level:
+        if (!got.ok()) return finish_with(std::move(got));
+        return got.answer->status().level() < newer_flags_level ? finish_with(members_are_older())
+                                                                : begin(now);
+      case work::look_at_other:
+        return got.ok() ? ask_for_the_same(got.answer->vm(), now) : finish_with(std::move(got));
+      case work::look_at_image:
+        return take_image(got, now);
+      case work::create:
+        if (got.failure.code == errc::not_found && lacks_image_)
+          got.failure.hint = "VM " + *inv_.value("--like") +
+                             " was created from that image: choose another with --image IMAGE";
+        // Whatever keeps it from being made now, it may have been made before. But who may not make
+        // it may not see all of it either, and so cannot compare it.
+        if (got.ok() || is_passing(got) || got.failure.code == errc::permission_denied ||
+            !inv_.has("--if-missing"))
+          return finish_with(std::move(got));
+        refused_ = std::move(got);
+        doing_ = work::look_at_it;
+        return send_one(show(inv_.args[0]));
+      case work::look_at_it:
+        return finish_with(compare(std::move(got)));
+    }
+    return finish_with(std::move(got));
+  }
+
+ private:
+  enum class work : std::uint8_t { create, ask_level, look_at_other, look_at_image, look_at_it };
+
+  task::step begin(task_clock now) {
+    const auto like = inv_.value("--like");
+    if (!like) return ask_for(pb::VmSpec{wanted_}, now);
+    doing_ = work::look_at_other;
+    return send_one(show(*like));
+  }
+
+  [[nodiscard]] request show(const std::string& name) const {
+    pb::Query query;
+    query.mutable_vm_show()->set_tenant(tenant_of(inv_));
+    query.mutable_vm_show()->set_name(name);
+    return request_for(query);
+  }
+  [[nodiscard]] request request_for(const pb::Query& query) const {
+    request_context c;
+    c.timeout_ms = timeout_ms_;
+    return make_request(frame_kind::query, query, c);
+  }
+
+  task::step ask_for_the_same(const pb::Vm& other, task_clock now) {
+    const auto& file = other.spec().qemu().disk_image();
+    const bool has_beginning =
+        inv_.has("--disk-image") || inv_.has("--image") || inv_.has("--kernel");
+    if (!file.empty() && !has_beginning)
+      return finish_with(make_error(
+          errc::invalid_argument,
+          "--like: the disk of VM " + other.spec().name() + " is a file that no other VM can have",
+          "give this VM its own file with --disk-image FILE, or an image with "
+          "--image IMAGE"));
+    if (is_of_backup(other.spec().image()) && !has_beginning)
+      return finish_with(make_error(
+          errc::invalid_argument,
+          "--like: VM " + other.spec().name() +
+              (other.spec().image().starts_with("import-") ? " was imported from a source"
+                                                           : " was restored from a backup") +
+              ", which contains its data and "
+              "cannot be an image for other VMs",
+          "choose an image for this VM with --image IMAGE"));
+    const auto spec = spec_for(inv_, template_of(other));
+    if (!spec) return finish_with(spec.error());
+    if (spec->image().empty()) return ask_for(*spec, now);
+    doing_ = work::look_at_image;
+    wanted_ = *spec;
+    pb::Query query;
+    query.set_image_show(wanted_.image());
+    return send_one(request_for(query));
+  }
+
+  /// The size of the other VM's disk gives way to an image that needs more.
+  task::step take_image(const command_result& got, task_clock now) {
+    lacks_image_ = got.failure.code == errc::not_found && !inv_.has("--image");
+    auto spec = wanted_;
+    if (got.ok() && !inv_.has("--disk"))
+      for (const auto& image : got.answer->images().items())
+        if (!image.files().empty())
+          spec.set_disk_bytes(std::max(spec.disk_bytes(), image.files(0).disk_bytes()));
+    return ask_for(spec, now);
+  }
+
+  task::step ask_for(const pb::VmSpec& spec, task_clock now) {
+    doing_ = work::create;
+    wanted_ = spec;
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.client = op_.client;
+    c.seq = op_.seq;
+    c.timeout_ms = timeout_ms_;
+    return send_one(create_request(spec, inv_, c));
+  }
+
+  /// The VM of that name is what somebody asks for, or the refusal says what it is not.
+  command_result compare(command_result got) {
+    if (!got.ok()) return std::move(refused_);
+    const auto& vm = got.answer->vm();
+    if (vm.desired() == pb::DESIRED_DELETED) return std::move(refused_);
+    const auto others = flags_that_differ(wanted_, vm);
+    if (others.empty()) return got;
+    std::string names;
+    for (const auto flag : others) names += (names.empty() ? "" : ", ") + std::string{flag};
+    refused_.failure.code = errc::already_exists;
+    refused_.failure.message =
+        "VM " + shown_name(vm.spec()) + " already exists and differs in " + names;
+    refused_.failure.hint = way_to(vm.spec(), others);
+    return std::move(refused_);
+  }
+
+  /// The command that makes it so, where that can be.
+  [[nodiscard]] std::string way_to(const pb::VmSpec& vm,
+                                   std::vector<std::string_view> flags) const {
+    const auto is_named = [&](std::string_view flag) {
+      return std::ranges::find(flags, flag) != flags.end();
+    };
+    for (const auto& [one, other] : go_together)
+      if (is_named(one) && !is_named(other) && inv_.has(other)) flags.push_back(other);
+    std::string command = command_about("vm set", vm.tenant(), vm.name());
+    for (const auto flag : flags) {
+      const bool can_be_set =
+          std::ranges::find(set_flags(), flag, &flag_spec::name) != set_flags().end();
+      if (!can_be_set || !inv_.has(flag))
+        return "choose another name; `" + command_about("vm show", vm.tenant(), vm.name()) +
+               "` shows the existing VM";
+      for (const auto& value : inv_.values(flag))
+        command += " " + std::string{flag} + (value.empty() ? "" : " " + quote_word(value));
+    }
+    return "`" + command + "` changes it to match";
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+  work doing_ = work::create;
+  pb::VmSpec wanted_;
+  bool lacks_image_ = false;  // that of the other VM has been deleted
+  command_result refused_;
+};
+
+}  // namespace
+
+result build::vm_create(const invocation& i, const request_context& c) {
+  const auto spec = spec_for(i, {});
+  return spec ? create_request(*spec, i, c) : tl::unexpected(spec.error());
+}
+
+std::unique_ptr<procedure> make_vm_creation(const procedure_plan& plan) {
+  if (creates_several(plan.inv))
+    return check_several(plan.inv) ? make_several(plan) : std::make_unique<vm_creation>(plan);
+  if (!plan.inv.has("--like") && !plan.inv.has("--if-missing") && !has_newer_flags(plan.inv))
+    return nullptr;
+  return std::make_unique<vm_creation>(plan);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,223 @@
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "messages/domain/vm_devices.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::string_view empty_drive = "none";
+
+/// A flag that gives a field of the spec anew, and the one that takes it away.
+struct device_field {
+  std::string_view flag;
+  std::string_view opposite;
+  int field;
+};
+constexpr std::array device_fields{
+    device_field{"--cdrom", "--no-cdrom", pb::VmSpec::kCdromsFieldNumber},
+    device_field{"--boot", {}, pb::VmSpec::kCdromFirstFieldNumber},
+    device_field{"--watchdog", "--no-watchdog", pb::VmSpec::kWatchdogFieldNumber},
+    device_field{"--return-memory", "--no-return-memory", pb::VmSpec::kReturnsMemoryFieldNumber},
+    device_field{"--device", "--no-device", pb::VmSpec::kDevicesFieldNumber}};
+
+bool has_limit_flags(const invocation& i) { return i.has("--iops") || i.has("--bandwidth"); }
+
+using name_list = google::protobuf::RepeatedPtrField<std::string>;
+
+std::string names_text(const name_list& names) {
+  std::string out;
+  for (const auto& name : names)
+    out += (out.empty() ? "" : ", ") + (name.empty() ? std::string{empty_drive} : printable(name));
+  return out;
+}
+
+json names_json(const name_list& names) { return json(std::vector(names.begin(), names.end())); }
+
+const char* first_boot_place(bool cdrom_first) { return cdrom_first ? "cdrom" : "disk"; }
+
+}  // namespace
+
+bool has_device_flags(const invocation& i) {
+  return has_limit_flags(i) ||
+         std::ranges::any_of(device_fields, [&](const device_field& f) { return i.has(f.flag); });
+}
+
+build::checked build::fill_limits(const invocation& i, pb::IoLimits& io) {
+  const auto iops = number_flag(i, "--iops", {0, device_limits::iops}, 0);
+  if (!iops) return tl::unexpected(iops.error());
+  if (i.has("--iops")) io.set_iops(*iops);
+  const auto text = i.value("--bandwidth");
+  if (!text) return {};
+  std::string_view amount = *text;
+  if (amount.ends_with("/s")) amount.remove_suffix(2);
+  const auto bytes = parse_size(amount);
+  if (!bytes) return at_flag("--bandwidth", bytes.error());
+  if (*bytes != 0 &&
+      (*bytes < device_limits::bandwidth_min || *bytes > device_limits::bandwidth_max))
+    return refuse("--bandwidth must be from " + format_size(device_limits::bandwidth_min) + " to " +
+                      format_size(device_limits::bandwidth_max),
+                  "it is bytes a second, such as 100M; 0 lifts the limit");
+  io.set_bandwidth(*bytes);
+  return {};
+}
+
+build::checked build::fill_devices(const invocation& i, pb::VmSpec& spec) {
+  if (i.has("--cdrom")) spec.clear_cdroms();
+  for (const auto& name : i.values("--cdrom")) {
+    if (!is_dns_label(name))
+      return refuse("--cdrom: " + build::quoted(name) + " is not the name of an image",
+                    "make an image of the file first: see `help image add`");
+    spec.add_cdroms(name == empty_drive ? std::string{} : name);
+  }
+  for (const auto& name : i.values("--device")) {
+    if (!is_dns_label(name))
+      return refuse("--device: " + build::quoted(name) + " is not the name of a device",
+                    "a node gives it a name in its settings; `node show NODE` lists them");
+    spec.add_devices(name);
+  }
+  if (const auto first = i.value("--boot")) spec.set_cdrom_first(*first == "cdrom");
+  if (i.has("--watchdog")) spec.set_watchdog(true);
+  if (i.has("--return-memory")) spec.set_returns_memory(true);
+  return has_limit_flags(i) ? fill_limits(i, *spec.mutable_io()) : checked{};
+}
+
+build::checked build::name_devices(const invocation& i, pb::VmSet& set) {
+  for (const auto& [flag, opposite, field] : device_fields) {
+    if (i.has(flag) && i.has(opposite))
+      return refuse(std::string{flag} + " and " + std::string{opposite} + " cannot be combined",
+                    "give one of them");
+    if (i.has(flag) || i.has(opposite)) set.add_fields(static_cast<std::uint32_t>(field));
+  }
+  if (!i.has("--eject")) return {};
+  if (i.has("--cdrom"))
+    return refuse("--cdrom and --eject cannot be combined", "--cdrom alone changes the CD");
+  set.mutable_without()->add_cdroms("any");
+  return {};
+}
+
+void add_differing_devices(const pb::VmSpec& asked, const pb::VmSpec& there,
+                           std::vector<std::string_view>& flags) {
+  const auto add = [&flags](std::string_view flag, bool is_asked, bool is_so) {
+    if (is_asked && !is_so) flags.push_back(flag);
+  };
+  // A CD from which a system was installed has been ejected since.
+  const auto is_in_drive = [](const std::string& wanted, const std::string& has) {
+    return has.empty() || has == wanted;
+  };
+  add("--cdrom", !asked.cdroms().empty(),
+      std::ranges::equal(asked.cdroms(), there.cdroms(), is_in_drive));
+  add("--boot", asked.cdrom_first(), there.cdrom_first());
+  add("--watchdog", asked.watchdog(), there.watchdog());
+  add("--return-memory", asked.returns_memory(), there.returns_memory());
+  add("--device", !asked.devices().empty(),
+      std::ranges::is_permutation(asked.devices(), there.devices()));
+  add("--iops", asked.io().has_iops(), asked.io().iops() == there.io().iops());
+  add("--bandwidth", asked.io().has_bandwidth(), asked.io().bandwidth() == there.io().bandwidth());
+}
+
+// ---------------------------------------------------------------- answers
+
+std::string limits_text(const pb::IoLimits& io) {
+  if (!is_limited(io)) return {};
+  return (io.iops() == 0 ? "" : std::to_string(io.iops()) + " operations") +
+         (io.iops() == 0 || io.bandwidth() == 0 ? "" : " and ") +
+         (io.bandwidth() == 0 ? "" : format_size(io.bandwidth())) + " a second";
+}
+
+json limits_json(const pb::IoLimits& io) {
+  return {{"iops", io.iops()}, {"bandwidth", io.bandwidth()}};
+}
+
+void add_devices(const pb::Vm& vm, text_fields& to) {
+  const auto& spec = vm.spec();
+  std::string limited = limits_text(spec.io());
+  for (const auto& disk : vm.disks())
+    if (is_limited(disk.io()))
+      limited += (limited.empty() ? "disk " : "; disk ") +
+                 (disk.name().empty() ? spec.name() : disk.name()) + ": " + limits_text(disk.io());
+  to.add("disk limits", limited);
+  if (!spec.cdroms().empty())
+    to.add("cdrom", names_text(spec.cdroms()) + (spec.cdrom_first() ? "; before its disk" : ""));
+  auto others = spec.devices();
+  if (spec.watchdog()) others.Add("a watchdog");
+  if (spec.returns_memory()) others.Add("a balloon that returns free memory");
+  to.add("devices", names_text(others));
+  to.add("not yet", printable(vm.devices_reason()));
+}
+
+json devices_json(const pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  return {{"cdroms", names_json(spec.cdroms())},   {"boot", first_boot_place(spec.cdrom_first())},
+          {"watchdog", spec.watchdog()},           {"return_memory", spec.returns_memory()},
+          {"of_host", names_json(spec.devices())}, {"reason", vm.devices_reason()}};
+}
+
+std::string next_devices_text(const pb::Vm& vm) {
+  if (!vm.next().has_devices()) return {};
+  const auto& has = vm.spec();
+  const auto& gets = vm.next().devices();
+  name_list out;
+  const auto drives = gets.cdroms_size();
+  if (drives != has.cdroms_size())
+    out.Add(drives == 0 ? std::string{"no CD drive"}
+                        : std::to_string(drives) + (drives == 1 ? " CD drive (" : " CD drives (") +
+                              names_text(gets.cdroms()) + ")");
+  if (gets.cdrom_first() != has.cdrom_first())
+    out.Add(gets.cdrom_first() ? "its CDs before its disk" : "its disk before its CDs");
+  if (gets.watchdog() != has.watchdog()) out.Add(gets.watchdog() ? "a watchdog" : "no watchdog");
+  if (gets.returns_memory() != has.returns_memory())
+    out.Add(gets.returns_memory() ? "free memory is returned" : "free memory is kept");
+  return names_text(out);
+}
+
+void add_next_devices(const pb::Vm& vm, json& to) {
+  if (!vm.next().has_devices()) return;
+  const auto& has = vm.spec();
+  const auto& gets = vm.next().devices();
+  if (gets.cdroms_size() != has.cdroms_size()) to["cdroms"] = names_json(gets.cdroms());
+  if (gets.cdrom_first() != has.cdrom_first()) to["boot"] = first_boot_place(gets.cdrom_first());
+  if (gets.watchdog() != has.watchdog()) to["watchdog"] = gets.watchdog();
+  if (gets.returns_memory() != has.returns_memory()) to["return_memory"] = gets.returns_memory();
+}
+
+std::string devices_text(const pb::Node& node) {
+  name_list out;
+  for (const auto& device : node.devices()) out.Add(device.name() + "=" + device.address());
+  return names_text(out);
+}
+
+json devices_json(const pb::Node& node) {
+  json out = json::array();
+  for (const auto& device : node.devices())
+    out.push_back({{"name", device.name()}, {"address", device.address()}});
+  return out;
+}
+
+std::string format_of(const pb::Image& image) {
+  return image.has_cd() ? "iso" : image.files(0).format();
+}
+
+std::string cd_text(const pb::Image& image) {
+  if (!image.has_cd()) return {};
+  const auto& cd = image.cd();
+  const char* starts = cd.bios() && cd.uefi() ? "boots with BIOS and with UEFI"
+                       : cd.bios()            ? "boots with BIOS"
+                       : cd.uefi()            ? "boots with UEFI"
+                                              : "does not boot";
+  return std::string{"a CD that "} + starts + ": for --cdrom" +
+         (cd.is_disk_too() ? ", and for --image\n" : "\n");
+}
+
+json cd_json(const pb::Image& image) {
+  if (!image.has_cd()) return nullptr;
+  return {{"bios", image.cd().bios()},
+          {"uefi", image.cd().uefi()},
+          {"disk_too", image.cd().is_disk_too()}};
+}
+
+}  // namespace blixard::repl

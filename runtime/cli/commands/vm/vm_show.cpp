@@ -1,0 +1,511 @@
+// A VM as people and programs see it.
+#include <algorithm>
+#include <array>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/identity.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_screen.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/stats.hpp"
+#include "runtime/cli/commands/data/data_safety.hpp"
+#include "runtime/cli/commands/data/policy.hpp"
+#include "runtime/cli/commands/vm/firmware.hpp"
+#include "runtime/cli/commands/vm/first_boot.hpp"
+#include "runtime/cli/commands/vm/next_start.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/commands/vm/vm_cpu.hpp"
+#include "runtime/cli/commands/vm/vm_devices.hpp"
+#include "runtime/cli/commands/vm/vm_health.hpp"
+#include "runtime/cli/commands/vm/vm_job.hpp"
+#include "runtime/cli/commands/vm/vm_migrate.hpp"
+#include "runtime/cli/commands/vm/vm_network.hpp"
+#include "runtime/cli/commands/vm/vm_windows.hpp"
+#include "runtime/cli/commands/vm/warm.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/flags.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/suspension.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+std::string backend_text(const pb::Vm& vm) {
+  auto out = backend_name(vm.backend() != pb::BACKEND_AUTO ? vm.backend() : vm.spec().backend());
+  return vm.accelerator().empty() ? out : out + " (" + vm.accelerator() + ")";
+}
+
+/// Who gave the VM up matters less than why.
+std::string_view reason_in_a_list(const pb::Vm& vm) {
+  const std::string_view reason = vm.reason();
+  if (reason.empty()) return vm.health_reason();
+  // Levels 0 and 1 say it in words only.
+  const bool was_given_up = vm.has_why() ? vm.why().code() == pb::Why::NODE_GAVE_UP
+                                         : reason.starts_with("node ") &&
+                                               reason.find(" gave it up: ") != std::string::npos;
+  const auto cause = was_given_up ? reason.find(": ") : std::string_view::npos;
+  return cause == std::string_view::npos ? reason : reason.substr(cause + 2);
+}
+
+/// A list of VMs whose rows have one line each: columns that say nothing are left out, and others
+/// give way to the reasons why VMs do not run. `vm show` has all of it.
+class vm_rows {
+ public:
+  vm_rows(const std::vector<const pb::Vm*>& vms, const node_names& names) {
+    for (const auto* vm : vms) {
+      const auto failures = vm->restarts() + vm->crashes();
+      rows_.push_back(
+          {shown_name(vm->spec()), shown_phase(*vm),
+           dash_if(vm->health() == pb::HEALTH_UNKNOWN, std::string{health_name(vm->health())}),
+           dash_if(vm->node() == 0, names.of(vm->node())),
+           dash_if(!has_links(*vm), addresses_text(*vm)), backend_text(*vm),
+           std::to_string(vm->spec().vcpus()), format_size(vm->spec().memory_bytes()),
+           std::to_string(failures), dash_if(!vm->has_lifetime(), job_cell(*vm)),
+           printable(reason_in_a_list(*vm))});
+      some_restarted_ = some_restarted_ || failures != 0;
+      some_address_ = some_address_ || has_links(*vm);
+      some_reason_ = some_reason_ || !reason_in_a_list(*vm).empty();
+      some_check_ = some_check_ || has_health_check(vm->spec());
+      some_job_ = some_job_ || vm->has_lifetime();
+    }
+  }
+
+  [[nodiscard]] std::string str(std::size_t columns) const {
+    constexpr std::size_t reason_wanted = 36;
+    constexpr std::size_t reason_least = 8;
+    std::vector<std::size_t> kept{name, phase, health, node, address, backend, vcpus, memory};
+    if (!some_check_) std::erase(kept, health);
+    if (!some_address_) std::erase(kept, address);
+    if (some_restarted_) kept.push_back(restarts);
+    if (some_job_) kept.push_back(goes);
+    const auto wanted = columns - (some_reason_ ? reason_wanted + 2 : 0);
+    for (const auto least : {backend, vcpus, memory, restarts, address, node, goes})
+      if (width(kept) > wanted) std::erase(kept, least);
+    const auto room = columns - std::min(columns, width(kept) + 2);
+    if (some_reason_ && room >= reason_least) kept.push_back(reason);
+    std::vector<std::string> head;
+    head.reserve(kept.size());
+    for (const auto i : kept) head.emplace_back(titles[i]);
+    text_table table(std::move(head));
+    for (const auto& row : rows_) {
+      std::vector<std::string> cells;
+      cells.reserve(kept.size());
+      for (const auto i : kept) cells.push_back(i == reason ? abridged(row[i], room) : row[i]);
+      table.add(std::move(cells));
+    }
+    return table.str();
+  }
+
+ private:
+  enum column : std::size_t {
+    name,
+    phase,
+    health,
+    node,
+    address,
+    backend,
+    vcpus,
+    memory,
+    restarts,
+    goes,
+    reason
+  };
+  static constexpr std::array<std::string_view, 11> titles{
+      "NAME",   "PHASE",   "HEALTH",    ">NODE", "ADDRESS", "BACKEND",
+      ">VCPUS", ">MEMORY", ">RESTARTS", "GOES",  "REASON"};
+
+  /// Of a row with these columns.
+  [[nodiscard]] std::size_t width(const std::vector<std::size_t>& columns) const {
+    std::size_t out = 0;
+    for (const auto i : columns) {
+      std::size_t widest = titles[i].size() - (titles[i].starts_with('>') ? 1 : 0);
+      for (const auto& row : rows_) widest = std::max(widest, display_width(row[i]));
+      out += widest + (out == 0 ? 0 : 2);
+    }
+    return out;
+  }
+
+  std::vector<std::array<std::string, 11>> rows_;
+  bool some_check_ = false;
+  bool some_job_ = false;
+  bool some_address_ = false;
+  bool some_restarted_ = false;
+  bool some_reason_ = false;
+};
+
+std::string quoted_command(std::string_view command, const pb::VmSpec& vm) {
+  return "'" + command_about(command, vm.tenant(), vm.name()) + "'";
+}
+
+/// Says in one line why a VM is not what was asked for.
+std::string why_text(const pb::Vm& vm) {
+  if (!vm.reason().empty()) return vm.reason();
+  if (!vm.health_reason().empty()) return vm.health_reason();
+  if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PENDING)
+    return "no node has room for it yet";
+  if (is_suspended(vm))
+    return "its memory is saved; " + quoted_command("vm resume", vm.spec()) + " resumes it";
+  if (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED)
+    return "it was told to stop; " + quoted_command("vm start", vm.spec()) + " starts it";
+  if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() == pb::PHASE_PAUSED)
+    return "it was told to pause; " + quoted_command("vm resume", vm.spec()) + " resumes it";
+  return {};
+}
+
+std::string restart_text(const pb::RestartPolicy& p) {
+  if (p.when() == pb::RESTART_NEVER) return "never";
+  const std::string when = p.when() == pb::RESTART_ALWAYS ? "always" : "when it failed";
+  if (p.max_restarts() == 0) return when + ", on another node";
+  return when + ", " + std::to_string(p.max_restarts()) + " times; after " +
+         std::to_string(p.backoff_seconds()) + " s, then x2 up to " +
+         std::to_string(p.backoff_max_seconds()) + " s";
+}
+
+/// What happened to it, oldest first: why it is where it is, and why it restarted.
+std::string history_text(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
+  if (events.empty()) return {};
+  std::string out = "history:\n";
+  for (const auto& e : events)
+    out += "  " + format_utc(e.time_ms()) + "  " + printable(e.text()) +
+           (e.who().empty() ? "" : " (by " + printable(e.who()) + ")") + "\n";
+  return out;
+}
+
+void add_image_rows(const pb::VmSpec& spec, text_fields& f) {
+  f.add("image", spec.image());
+  if (spec.has_qemu()) {
+    f.add("kernel", spec.qemu().kernel());
+    f.add("initrd", spec.qemu().initrd());
+    f.add("append", spec.qemu().append());
+    f.add("disk image", spec.qemu().disk_image());
+    for (const auto& file : spec.qemu().backing_images()) f.add("based on", file);
+  }
+  std::string command;
+  for (const auto& word : spec.process().argv())
+    command += (command.empty() ? "" : " ") + quote_word(word);
+  f.add("command", command);
+  std::string env;
+  for (const auto& v : spec.process().env())
+    env += (env.empty() ? "" : " ") + quote_word(v.key() + "=" + v.value());
+  f.add("env", env);
+}
+
+std::string ports_text(const google::protobuf::RepeatedPtrField<pb::PortForward>& ports) {
+  std::string out;
+  for (const auto& p : ports)
+    out +=
+        (out.empty() ? "" : ", ") + std::to_string(p.host()) + " -> " + std::to_string(p.guest());
+  return out;
+}
+
+/// What was asked for beyond "any node will do".
+void add_placement(const pb::VmSpec& spec, const node_names& names, text_fields& f) {
+  const auto& p = spec.placement();
+  f.add("pinned to", p.node() == 0 ? "" : "node " + names.of(p.node()));
+  if (p.strategy() != pb::STRATEGY_MOST_AVAILABLE) f.add("strategy", strategy_name(p.strategy()));
+  std::string requires_text;
+  for (const auto& c : p.constraints())
+    requires_text += (requires_text.empty() ? "" : " ") + quote_word(constraint_text(c));
+  f.add("requires", requires_text);
+  if (const auto most = max_per_node_of(p); most != 0)
+    f.add("anti-affinity", p.anti_affinity_group() + ", at most " + std::to_string(most) +
+                               " on a node" + (p.soft() ? ", if possible" : ""));
+  f.add("spread by", p.spread());
+  std::string after_text;
+  for (const auto& name : spec.after()) after_text += (after_text.empty() ? "" : ", ") + name;
+  f.add("starts after", after_text);
+  constexpr std::uint32_t usual_priority = 500;
+  if (spec.has_priority() && spec.priority() != usual_priority)
+    f.add("priority", std::to_string(spec.priority()));
+  f.add("preempted", spec.not_preemptible() ? "never" : "");
+}
+
+/// Those that it gets or gives away while it runs, and why that has not happened; empty: none.
+std::string disks_to_come(const pb::Vm& vm) {
+  std::string out;
+  const auto add = [&](const char* what, const std::string& disk) {
+    out += (out.empty() ? "" : ", ") + std::string{what} + " " + disk;
+  };
+  for (const auto& name : vm.joining()) add("gets", name);
+  for (const auto& d : vm.disks())
+    if (d.leaving()) add("gives away", d.name());
+  if (!vm.disks_reason().empty()) out += (out.empty() ? "" : ": ") + printable(vm.disks_reason());
+  return out;
+}
+
+/// One line per disk: which, how large, and where it is.
+void add_disks(const pb::Vm& vm, const node_names& names, text_fields& f) {
+  for (const auto& d : vm.disks()) {
+    if (is_firmware(d)) continue;
+    std::string nodes;
+    for (const auto& c : d.copies())
+      nodes += (nodes.empty() ? " on node " : ", ") + copy_text(shown_copy(c), names);
+    f.add(d.name().empty() ? "disk" : "disk " + d.name(),
+          uuid_text(d.id()) + (d.bytes() == 0 ? "" : ", " + format_size(d.bytes())) +
+              (d.format().empty() ? "" : ", " + d.format()) +
+              (nodes.empty() ? ", not used yet" : "," + nodes));
+  }
+  f.add("next disks", disks_to_come(vm));
+  const auto copies = vm.disks().empty() ? 0U : static_cast<unsigned>(vm.disks(0).copies_size());
+  if (is_copied(vm) && copies != 0 && copies < vm.spec().copies())
+    f.add("copies", std::to_string(copies) + " of " + std::to_string(vm.spec().copies()) +
+                        ": no other node has room for one");
+  if (is_unsure_of_copies(vm) && copies > 1)
+    f.add("newest copy", "not known: copies are compared when all of their nodes are reachable");
+  if (const auto lag = vm.spec().copy_lag_seconds(); lag != 0)
+    f.add("copy lag",
+          "up to " + std::to_string(lag) + " s: writes of that time are lost if its node is lost");
+  if (vm.disks().empty() && vm.spec().disk_bytes() != 0)
+    f.add("disk", format_size(vm.spec().disk_bytes()));
+  if (!vm.traces().empty())
+    f.add("set aside", "on node " + names.of(vm.traces()) + "; see `disk list`");
+}
+
+/// What is still to come, behind what is true: a command answers before a node has acted on it.
+std::string to_come(const pb::Vm& vm, const node_names& names) {
+  const bool placed = vm.node() != 0;
+  if (vm.move_to() != 0)
+    return (vm.moving().live() ? ", moves live to node " : ", moves to node ") +
+           names.of(vm.move_to());
+  if (is_to_be_suspended(vm) && !is_suspended(vm)) return ", to be suspended";
+  if (vm.desired() == pb::DESIRED_PAUSED && vm.phase() != pb::PHASE_PAUSED) return ", to be paused";
+  if (vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_PAUSED)
+    return ", to be resumed";
+  const bool starts = vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING;
+  if (vm.desired() != pb::DESIRED_RUNNING || !placed || !starts) return {};
+  return "; " + quoted_command("wait vm", vm.spec()) + " waits until it runs";
+}
+
+json events_json(const google::protobuf::RepeatedPtrField<pb::VmEvent>& events) {
+  json out = json::array();
+  for (const auto& e : events)
+    out.push_back(
+        {{"index", e.index()}, {"time_ms", e.time_ms()}, {"text", e.text()}, {"who", e.who()}});
+  return out;
+}
+
+json ports_json(const google::protobuf::RepeatedPtrField<pb::PortForward>& ports) {
+  json out = json::array();
+  for (const auto& p : ports) out.push_back({{"host", p.host()}, {"guest", p.guest()}});
+  return out;
+}
+
+json runs_as_json(const pb::Vm& vm) {
+  if (!vm.has_runs_as()) return nullptr;
+  const auto& has = vm.runs_as();
+  return {{"vcpus", has.vcpus()},
+          {"memory_bytes", has.memory_bytes()},
+          {"ports", ports_json(has.ports())}};
+}
+
+json qemu_image_json(const pb::QemuImage& image) {
+  const auto& backing = image.backing_images();
+  return {{"kernel", image.kernel()},
+          {"initrd", image.initrd()},
+          {"append", image.append()},
+          {"disk_image", image.disk_image()},
+          {"backing_images", json(std::vector(backing.begin(), backing.end()))}};
+}
+
+json restart_json(const pb::RestartPolicy& p) {
+  return {{"when", restart_name(p.when())},
+          {"max_restarts", p.max_restarts()},
+          {"backoff_seconds", p.backoff_seconds()},
+          {"backoff_max_seconds", p.backoff_max_seconds()}};
+}
+
+json placement_json(const pb::Placement& p) {
+  json require = json::array();
+  for (const auto& c : p.constraints()) require.push_back(constraint_text(c));
+  return {{"strategy", strategy_name(p.strategy())},
+          {"node", p.node()},
+          {"require", std::move(require)},
+          {"anti_affinity", p.anti_affinity_group()},
+          {"max_per_node", max_per_node_of(p)},
+          {"soft", p.soft()},
+          {"spread", p.spread()}};
+}
+
+json vm_disks_json(const google::protobuf::RepeatedPtrField<pb::Disk>& disks) {
+  json out = json::array();
+  for (const auto& d : disks) {
+    if (is_firmware(d)) continue;
+    json copies = json::array();
+    for (const auto& c : d.copies()) copies.push_back(copy_json(shown_copy(c)));
+    out.push_back({{"id", uuid_text(d.id())},
+                   {"name", d.name()},
+                   {"bytes", d.bytes()},
+                   {"image", d.image()},
+                   {"format", d.format()},
+                   {"io", limits_json(d.io())},
+                   {"copies", std::move(copies)},
+                   {"leaving", d.leaving()}});
+  }
+  return out;
+}
+
+}  // namespace
+
+std::string vms_text(const pb::VmItems& items, const invocation& list, std::size_t columns) {
+  if (items.vms().empty()) return "no VMs\n";
+  std::vector<const pb::Vm*> rows;
+  for (const auto& vm : items.vms()) rows.push_back(&vm);
+  if (!list.has("--sort"))
+    std::ranges::sort(rows, [](const pb::Vm* a, const pb::Vm* b) {
+      if (a->spec().tenant() != b->spec().tenant()) return a->spec().tenant() < b->spec().tenant();
+      return natural_less(a->spec().name(), b->spec().name());
+    });
+  return vm_rows(rows, list.names()).str(columns) + more_text(items.truncated(), items.next());
+}
+
+std::string vm_text(const pb::Vm& vm, const node_names& names) {
+  const auto& spec = vm.spec();
+  text_fields f;
+  f.add("name", shown_name(spec));
+  f.add("phase",
+        shown_phase(vm) + (vm.phase_ms() == 0 ? "" : " since " + format_utc(vm.phase_ms())));
+  if (vm.has_test()) f.add("tests", "the backup of " + vm.test().of() + "; it is deleted then");
+  f.add("health", health_text(vm));
+  f.add("why", why_text(vm));
+  f.add("desired", shown_desired(vm));
+  f.add("is deleted", job_text(vm));
+  f.add("node", dash_if(vm.node() == 0, names.of(vm.node())));
+  f.add("moves", move_text(vm, names));
+  f.add("last live move", last_move_text(vm, names));
+  f.add("backend", backend_text(vm));
+  f.add("pid", vm.pid() == 0 ? "" : std::to_string(vm.pid()));
+  f.add("vcpus", std::to_string(spec.vcpus()));
+  f.add("cpu", cpu_text(vm));
+  f.add("firmware", firmware_text(vm, names));
+  f.add("memory", format_size(spec.memory_bytes()));
+  f.add("saved memory", suspension_text(vm));
+  f.add("next start", next_start_text(vm));
+  add_disks(vm, names, f);
+  add_devices(vm, f);
+  add_policies(vm, names, f);
+  add_image_rows(spec, f);
+  f.add("warm start", warm_text(vm));
+  f.add("tpm", tpm_text(vm));
+  f.add("windows", windows_text(vm));
+  f.add("note", too_small_for_windows_text(spec));
+  f.add("first boot", first_boot_text(spec));
+  if (has_screen(spec))
+    f.add("screen", "'" + command_about("vm screen", spec.tenant(), spec.name()) + "' shows it");
+  f.add("address", address_line(vm));
+  f.add("ipv6", addresses6_text(vm));
+  f.add("mac", given_macs_text(vm));
+  f.add("ports", ports_text(spec.ports()));
+  f.add("published", published_text(spec));
+  f.add("labels", labels_text(spec.labels()));
+  add_placement(spec, names, f);
+  f.add("check", health_check_text(spec));
+  f.add("restart", spec.has_restart() ? restart_text(spec.restart()) : "");
+  f.add("stop", std::to_string(stop_timeout_of(spec)) + " s for an orderly shutdown");
+  if (spec.on_host_stop() != pb::HOST_STOP_MOVE)
+    f.add("host stop", host_stop_name(spec.on_host_stop()));
+  if (vm.restarts() + vm.crashes() != 0)
+    f.add("restarts", std::to_string(vm.restarts()) + " asked for; failed " +
+                          std::to_string(vm.crashes()) + (vm.crashes() == 1 ? " time" : " times"));
+  if (!vm.gave_up().empty())
+    f.add("given up by", "node " + names.of(vm.gave_up()) + "; may run there again after " +
+                             format_utc(vm.retry_ms()));
+  f.add("id", std::to_string(vm.id()) + ", generation " + std::to_string(vm.generation()));
+  f.add("uuid", guest_uuid(spec, uuid_text(vm.uuid())));
+  auto out = f.str() + rejected_text(vm.rejected(), names);
+  if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
+  out += last_day_text(vm.figures());
+  return out + history_text(vm.events());
+}
+
+std::string vm_line(const pb::Vm& vm, const node_names& names) {
+  std::string out = shown_name(vm.spec()) + ": " + shown_phase(vm);
+  if (vm.node() != 0) out += " on node " + names.of(vm.node());
+  out += warm_to_come(vm);
+  if (vm.health() != pb::HEALTH_UNKNOWN) out += ", " + std::string{health_name(vm.health())};
+  if (const auto& why = vm.reason().empty() ? vm.health_reason() : vm.reason(); !why.empty())
+    out += " (" + printable(why) + ")";
+  if (const auto waits = next_start_text(vm); !waits.empty()) out += "; at its next start " + waits;
+  if (const auto disks = disks_to_come(vm); !disks.empty()) out += "; " + disks;
+  if (const auto when = job_text(vm); !when.empty()) out += "; is deleted " + when;
+  out += to_come(vm, names) + way_back_text(vm) + "\n" + rejected_text(vm.rejected(), names);
+  if (!vm.fix().empty()) out += "fix: " + printable(vm.fix()) + "\n";
+  return out;
+}
+
+json vm_json(const pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  const auto& argv = spec.process().argv();
+  return {
+      {"name", spec.name()},
+      {"tenant", spec.tenant()},
+      {"id", vm.id()},
+      {"generation", vm.generation()},
+      {"desired", shown_desired(vm)},
+      {"phase", shown_phase(vm)},
+      {"node", vm.node()},
+      {"backend", backend_name(vm.backend() != pb::BACKEND_AUTO ? vm.backend() : spec.backend())},
+      {"pid", vm.pid()},
+      {"reason", vm.reason()},
+      {"accelerator", vm.accelerator()},
+      {"vcpus", spec.vcpus()},
+      {"cpu", cpu_json(vm)},
+      {"firmware", firmware_word(vm)},
+      {"memory_bytes", spec.memory_bytes()},
+      {"disk_bytes", spec.disk_bytes()},
+      {"labels", labels_json(spec.labels())},
+      {"priority", spec.priority()},
+      {"after", json(std::vector(spec.after().begin(), spec.after().end()))},
+      {"preemptible", !spec.not_preemptible()},
+      {"placement", placement_json(spec.placement())},
+      {"restarts", vm.restarts()},
+      {"crashes", vm.crashes()},
+      {"phase_ms", vm.phase_ms()},
+      {"created_index", vm.created_index()},
+      {"created_ms", vm.created_ms()},
+      {"rejected", rejected_json(vm.rejected())},
+      {"fix", vm.fix()},
+      {"gave_up", json(std::vector(vm.gave_up().begin(), vm.gave_up().end()))},
+      {"retry_ms", vm.retry_ms()},
+      {"events", events_json(vm.events())},
+      {"uuid", guest_uuid(vm.spec(), uuid_text(vm.uuid()))},
+      {"ports", ports_json(spec.ports())},
+      {"image", qemu_image_json(spec.qemu())},
+      {"command", json(std::vector(argv.begin(), argv.end()))},
+      {"env", labels_json(spec.process().env())},
+      {"restart", restart_json(spec.restart())},
+      {"job", job_json(vm)},
+      {"health", health_json(vm)},
+      {"stop_timeout_seconds", stop_timeout_of(spec)},
+      {"screen", has_screen(spec)},
+      {"on_host_stop", host_stop_name(spec.on_host_stop())},
+      {"saved_memory", suspension_json(vm)},
+      {"warm", warm_json(vm)},
+      {"tpm", tpm_name(vm)},
+      {"windows", windows_json(vm)},
+      {"copies", spec.copies()},
+      {"copy_lag_seconds", spec.copy_lag_seconds()},
+      {"move_to", vm.move_to()},
+      {"move", move_json(vm)},
+      {"last_move", last_move_json(vm)},
+      {"first_boot", first_boot_json(spec)},
+      {"runs_as", runs_as_json(vm)},
+      {"next_start", next_start_json(vm)},
+      {"disks", vm_disks_json(vm.disks())},
+      {"io", limits_json(spec.io())},
+      {"devices", devices_json(vm)},
+      {"traces", json(std::vector(vm.traces().begin(), vm.traces().end()))},
+      {"base_image", spec.image()},
+      {"nics", nics_json(vm)},
+      {"publish", published_json(spec)},
+      {"joining", json(std::vector(vm.joining().begin(), vm.joining().end()))},
+      {"policies", policies_json(vm)},
+      {"disks_reason", vm.disks_reason()}};
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,95 @@
+#include "runtime/cli/commands/vm/warm.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <vector>
+
+#include "messages/domain/vm_warm.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// Those that have all of its files.
+google::protobuf::RepeatedField<std::uint64_t> nodes_with_memory(const pb::Image& image) {
+  google::protobuf::RepeatedField<std::uint64_t> out;
+  if (image.memory_files().empty()) return out;
+  for (const auto node : image.memory_files(0).nodes())
+    if (std::ranges::all_of(image.memory_files(), [&](const pb::ImageFile& f) {
+          return std::ranges::find(f.nodes(), node) != f.nodes().end();
+        }))
+      out.Add(node);
+  return out;
+}
+
+}  // namespace
+
+std::string memory_text(const pb::Image& image, const node_names& names) {
+  if (!has_saved_memory(image)) return {};
+  const auto& memory = image.memory();
+  const auto nodes = nodes_with_memory(image);
+  const auto& cpu = memory.machine().cpu();
+  return "with its memory: " + format_size(memory.memory_bytes()) + ", " +
+         std::to_string(memory.vcpus()) + (memory.vcpus() == 1 ? " vcpu" : " vcpus") + ", on " +
+         (nodes.empty() ? "no node" : "node " + names.of(nodes)) + "\nthe memory needs " +
+         printable("QEMU " + memory.qemu() + " (" + memory.accelerator() + ") and " +
+                   (cpu.empty() ? "the same processor" : "processor " + cpu)) +
+         (memory.prepared() ? "\n" : "; it can be resumed, but not copied\n");
+}
+
+std::string template_advice(const pb::Image& image) {
+  if (!has_saved_memory(image)) return {};
+  if (!image.memory().prepared())
+    return "No agent has prepared this guest for copies: only VM " + image.source().vm() +
+           " itself can continue from this memory, when the snapshot is restored.\n";
+  return "Each VM from this snapshot gets all that was in this memory.\n"
+         "It must not contain keys, tokens or open sessions that these VMs may not share.\n";
+}
+
+json memory_json(const pb::Image& image) {
+  if (!image.has_memory()) return nullptr;
+  const auto& memory = image.memory();
+  const auto nodes = nodes_with_memory(image);
+  json files = json::array();
+  for (const auto& file : image.memory_files())
+    files.push_back({{"sha256", hex_of(file.hash())}, {"bytes", file.bytes()}});
+  return {{"bytes", memory.memory_bytes()},
+          {"vcpus", memory.vcpus()},
+          {"for_copies", memory.prepared()},
+          {"qemu", memory.qemu()},
+          {"accelerator", memory.accelerator()},
+          {"cpu", memory.machine().cpu()},
+          {"machine", memory.machine().type()},
+          {"nodes", json(std::vector(nodes.begin(), nodes.end()))},
+          {"files", std::move(files)}};
+}
+
+std::string warm_text(const pb::Vm& vm) {
+  if (!vm.has_warm()) return {};
+  const auto& start = vm.warm();
+  const auto memory = "the memory of " + start.image();
+  if (start.step() == pb::WarmStart::PLANNED) return "its next start is from " + memory;
+  if (start.step() == pb::WarmStart::WARM) return "yes, from " + memory + "; later starts boot";
+  return "no, without " + memory + ": " + printable(start.reason());
+}
+
+std::string warm_to_come(const pb::Vm& vm) {
+  if (is_to_start_warm(vm)) return vm.warm().itself() ? ", continues from its memory" : ", warm";
+  const bool is_new = !vm.disks().empty() && vm.disks(0).format().empty();
+  const bool is_cold = vm.has_warm() && vm.warm().step() == pb::WarmStart::COLD;
+  return is_cold && is_new ? ", cold (" + printable(vm.warm().reason()) + ")" : "";
+}
+
+json warm_json(const pb::Vm& vm) {
+  if (!vm.has_warm()) return nullptr;
+  const auto& start = vm.warm();
+  return {{"state", start.step() == pb::WarmStart::PLANNED ? "planned"
+                    : start.step() == pb::WarmStart::WARM  ? "warm"
+                                                           : "cold"},
+          {"snapshot", start.image()},
+          {"reason", start.reason()}};
+}
+
+}  // namespace blixard::repl

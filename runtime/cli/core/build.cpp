@@ -1,0 +1,73 @@
+#include "runtime/cli/core/build.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::repl::build {
+namespace {
+
+request_context waiting(std::uint32_t timeout_ms) {
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  return c;
+}
+
+}  // namespace
+
+bool changes_state(const invocation& i) {
+  if (i.spec->act == action::several) return true;  // with --label there is no name to build with
+  if (i.spec->build == nullptr) return false;
+  const auto r = i.spec->build(i, {});
+  return r && r->kind != frame_kind::query && r->kind != frame_kind::local;
+}
+
+request live_names(const completion& wanted, std::uint32_t timeout_ms) {
+  const auto kind = wanted.live;
+  pb::Query query;
+  query.set_stale(true);
+  auto& complete = *query.mutable_complete();
+  complete.set_what(kind == completes::vm     ? pb::Complete::VMS
+                    : kind == completes::node ? pb::Complete::NODES
+                                              : pb::Complete::KEYS);
+  complete.set_prefix(wanted.word);
+  return make_request(frame_kind::local, query, waiting(timeout_ms));
+}
+
+invocation list_of(const completion& wanted) {
+  // Behind all names that sort before the word. What is no plain text begins no name.
+  const bool is_plain =
+      std::ranges::all_of(wanted.word, [](char c) { return c > ' ' && c < 0x7f; });
+  const bool is_by_name = wanted.group != "task";  // those are in the order of their numbers
+  std::string before = is_plain && is_by_name ? wanted.word : std::string{};
+  if (!before.empty()) {
+    --before.back();
+    before += '\x7f';
+  }
+  const std::array<std::string, 7> words{
+      std::string{wanted.group}, "list",   "--limit", "1000", "--after",
+      std::move(before),         "--stale"};
+  auto out = parse_command(words);
+  if (!out) out = parse_command(std::array{words[0], words[1], words.back()});  // it has no pages
+  CHECK(out.has_value());
+  return *std::move(out);
+}
+
+request local_whoami(std::uint32_t timeout_ms) {
+  pb::Query query;
+  query.set_stale(true);
+  query.mutable_whoami();
+  return make_request(frame_kind::local, query, waiting(timeout_ms));
+}
+
+request local_status(std::uint32_t timeout_ms) {
+  pb::Query query;
+  query.set_stale(true);
+  query.mutable_cluster_status();
+  return make_request(frame_kind::local, query, waiting(timeout_ms));
+}
+
+}  // namespace blixard::repl::build

@@ -1,0 +1,139 @@
+#include "runtime/cli/core/build_helpers.hpp"
+
+#include <google/protobuf/message_lite.h>
+
+#include "messages/limits.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl::build {
+namespace {
+
+/// The one encoding of a request: nobody encodes it again on its way.
+slice encode(const google::protobuf::MessageLite& message) {
+  const auto size = message.ByteSizeLong();
+  auto bytes = buffer::make(size);
+  message.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(bytes->data()));
+  const auto* data = bytes->data();
+  return {std::move(bytes), data, size};
+}
+
+checked check_name(std::string_view what, std::string_view name) {
+  if (is_dns_label(name)) return {};
+  return refuse(std::string(what) + ": " + quoted(name) + " is not a name", label_hint(name));
+}
+
+/// "K=V", "K", "!K" or "K!=V".
+checked add_constraint(std::string_view flag, std::string_view text, constraints& to) {
+  auto& c = *to.Add();
+  const auto whole = text;
+  if (text.starts_with('!')) {
+    c.set_negate(true);
+    text.remove_prefix(1);
+  }
+  const auto equals = text.find('=');
+  auto key = text.substr(0, equals);
+  if (equals != std::string_view::npos && key.ends_with('!')) {
+    c.set_negate(!c.negate());
+    key.remove_suffix(1);
+  }
+  if (key.empty())
+    return refuse(std::string(flag) + ": " + quoted(whole) + " names no label",
+                  "write K=V, K, !K or K!=V");
+  c.set_key(std::string(key));
+  if (equals == std::string_view::npos)
+    c.set_exists(true);
+  else
+    c.set_value(std::string(text.substr(equals + 1)));
+  return {};
+}
+
+}  // namespace
+
+tl::unexpected<error> refuse(std::string message, std::string_view hint, errc code) {
+  return tl::unexpected(make_error(code, std::move(message), std::string(hint)));
+}
+
+request make_request(frame_kind kind, const google::protobuf::MessageLite& body,
+                     const request_context& c) {
+  return {.kind = kind, .body = encode(body), .target = {}, .timeout_ms = c.timeout_ms};
+}
+
+request propose(frame_kind kind, pb::Command& command, const request_context& c) {
+  command.set_client(c.client);
+  command.set_seq(c.seq);
+  command.set_time_ms(c.now_ms);
+  return make_request(kind, command, c);
+}
+
+std::string shown(std::string_view text) {
+  constexpr std::size_t columns = 60;
+  const auto whole = printable(text.substr(0, 4 * columns));
+  const auto begin = first_columns(whole, columns);
+  return begin.size() == whole.size() ? whole : begin + "...";
+}
+
+std::string quoted(std::string_view text) { return "\"" + shown(text) + "\""; }
+
+std::string tenant_of(const invocation& i) {
+  return i.value("--tenant").value_or(std::string{default_tenant});
+}
+
+checked check_vm(const invocation& i) {
+  if (auto ok = check_name("vm", i.arg(0)); !ok) return ok;
+  return check_name("--tenant", tenant_of(i));
+}
+
+tl::expected<std::uint64_t, error> node_number(std::string_view text) {
+  const auto n = parse_unsigned(text);
+  if (!n || *n == 0)
+    return refuse(quoted(text) + " is not a node", "nodes are numbers from 1; see `node list`");
+  return *n;
+}
+
+tl::unexpected<error> at_flag(std::string_view flag, error e) {
+  e.message = std::string(flag) + ": " + e.message;
+  return tl::unexpected(std::move(e));
+}
+
+tl::expected<std::uint64_t, error> number_flag(const invocation& i, std::string_view flag, bounds b,
+                                               std::uint64_t absent) {
+  const auto text = i.value(flag);
+  if (!text) return absent;
+  const auto n = parse_unsigned(*text, b.max);
+  if (!n) return at_flag(flag, n.error());
+  if (*n < b.min) return refuse(std::string(flag) + " must be at least " + std::to_string(b.min));
+  return *n;
+}
+
+tl::expected<std::uint64_t, error> size_flag(const invocation& i, std::string_view flag) {
+  const auto text = i.value(flag);
+  if (!text) return 0;
+  const auto n = parse_amount(*text);
+  if (!n) return at_flag(flag, n.error());
+  if (*n == 0) return refuse(std::string(flag) + " must be more than 0");
+  return *n;
+}
+
+checked add_constraints(const invocation& i, std::string_view flag, constraints& to) {
+  for (const auto& text : i.values(flag))
+    if (auto ok = add_constraint(flag, text, to); !ok) return ok;
+  return {};
+}
+
+/// Linearizable, or from the asked node's own state with --stale.
+request ask(pb::Query& query, const invocation& i, const request_context& c) {
+  const bool stale = i.has("--stale");
+  query.set_stale(stale);
+  return make_request(stale ? frame_kind::local : frame_kind::query, query, c);
+}
+
+/// Of a list; 0: as many as the node gives.
+tl::expected<std::uint32_t, error> limit_flag(const invocation& i) {
+  return number_flag(i, "--limit", {1, limits::list_max_items}, 0).map([](std::uint64_t n) {
+    return static_cast<std::uint32_t>(n);
+  });
+}
+
+}  // namespace blixard::repl::build

@@ -1,0 +1,82 @@
+// See format_helpers.hpp.
+#include "runtime/cli/core/format_helpers.hpp"
+
+#include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+std::string dash_if(bool nothing, std::string text) { return nothing ? "-" : std::move(text); }
+
+std::string used_of(std::uint64_t used, std::uint64_t total) {
+  return std::to_string(used) + "/" + std::to_string(total);
+}
+
+std::string size_used_of(std::uint64_t used, std::uint64_t total) {
+  return format_size(used) + "/" + format_size(total);
+}
+
+std::string labels_text(const google::protobuf::RepeatedPtrField<pb::Label>& labels) {
+  std::string out;
+  for (const auto& l : labels) out += (out.empty() ? "" : " ") + l.key() + "=" + l.value();
+  return out;
+}
+
+std::string rejected_text(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected,
+                          const node_names& names) {
+  std::string out;
+  for (const auto& r : rejected) {
+    out += "  node " + names.of(r.node()) + ": ";
+    for (int i = 0; i < r.reasons_size(); ++i)
+      out += (i == 0 ? "" : "; ") + printable(r.reasons(i));
+    out += "\n";
+  }
+  return out;
+}
+
+/// How to see what a list has left out.
+std::string more_text(bool truncated, const std::string& next) {
+  if (!truncated) return {};
+  if (next.empty()) return "there are more\n";
+  if (!is_utf8(next)) return "there are more: give --after the key in `next_base64` of -o json\n";
+  return "there are more: --after " + quote_word(next) + "\n";
+}
+
+/// Keys and values are bytes: what is not UTF-8 is sent a second time, exactly, as base64.
+void put_bytes(json& to, const std::string& name, const std::string& bytes) {
+  to[name] = bytes;
+  if (!is_utf8(bytes)) to[name + "_base64"] = base64_of(bytes);
+}
+
+json resources_json(const pb::Resources& r) {
+  return {{"vcpus", r.vcpus()}, {"memory_bytes", r.memory_bytes()}, {"disk_bytes", r.disk_bytes()}};
+}
+
+json labels_json(const google::protobuf::RepeatedPtrField<pb::Label>& labels) {
+  json out = json::object();
+  // By the key, each would be looked for among all before it; they are unique in a VM.
+  auto& members = out.get_ref<json::object_t&>();
+  for (const auto& l : labels) members.emplace_back(l.key(), l.value());
+  return out;
+}
+
+json rejected_json(const google::protobuf::RepeatedPtrField<pb::NodeReason>& rejected) {
+  json out = json::array();
+  for (const auto& r : rejected) {
+    json reasons = json::array();
+    for (const auto& reason : r.reasons()) reasons.push_back(reason);
+    out.push_back({{"node", r.node()}, {"reasons", std::move(reasons)}});
+  }
+  return out;
+}
+
+json copy_json(const disk_row::copy& c) {
+  json out{{"node", c.node}, {"state", c.state}};
+  if (c.state != "out" && c.state != "resync") return out;
+  out["percent"] = c.percent;
+  out["since_ms"] = c.since_ms;
+  return out;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,180 @@
+#include "runtime/cli/core/node_job.hpp"
+
+#include <utility>
+
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/tasks.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t ask_again_ms = 200;
+constexpr int lost_max = 30;
+constexpr std::uint32_t last_word_ms = 1000;
+
+/// It ends only when all that was asked has been answered, the last words last.
+class limited final : public procedure {
+ public:
+  limited(const procedure_plan& plan, std::unique_ptr<procedure> work)
+      : what_(plan.inv.spec->name()), timeout_ms_(plan.timeout_ms), work_(std::move(work)) {}
+
+  task::step start(task_clock now) override {
+    end_ = {now, timeout_ms_};
+    return pass(work_->start(now), now);
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    --under_way_;
+    return is_over_ ? give_up() : pass(work_->on_reply(r, now, which), now);
+  }
+  task::step on_timer(task_clock now) override {
+    return is_over_ ? give_up() : pass(work_->on_timer(now), now);
+  }
+  std::vector<request> last_words() override { return work_->last_words(); }
+  [[nodiscard]] std::string what_goes_on() const override { return work_->what_goes_on(); }
+
+ private:
+  task::step pass(task::step s, task_clock now) {
+    is_over_ = s.what != task::step::kind::finish && end_.passed(now);
+    if (is_over_) return give_up();
+    under_way_ += s.send.size();
+    return s;
+  }
+
+  task::step give_up() {
+    task::step out{.what = task::step::kind::send};
+    if (under_way_ == 0 && !std::exchange(has_told_, true)) out.send = work_->last_words();
+    under_way_ += out.send.size();
+    if (under_way_ != 0) return out;
+    return finish_with(make_error(
+        errc::timeout,
+        what_ + " is not done after " + format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000),
+        "give it a longer --timeout, or none"));
+  }
+
+  const std::string what_;
+  const std::uint32_t timeout_ms_;
+  const std::unique_ptr<procedure> work_;
+  deadline end_;
+  std::size_t under_way_ = 0;
+  bool is_over_ = false;
+  bool has_told_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<procedure> within_time_limit(const procedure_plan& plan,
+                                             std::unique_ptr<procedure> work) {
+  if (!plan.inv.has(has_time_limit)) return work;
+  return std::make_unique<limited>(plan, std::move(work));
+}
+
+bool is_passing(const command_result& r) {
+  const auto code = r.failure.code;
+  return code == errc::unavailable || code == errc::connection_lost || code == errc::timeout ||
+         code == errc::overloaded;
+}
+
+request ask_node(const pb::Query& q, node_id on, std::uint32_t timeout_ms) {
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  auto r = build::make_request(frame_kind::local, q, c);
+  r.target = on;
+  return r;
+}
+
+request end_on_node(std::uint64_t id, node_id on) {
+  pb::Query q;
+  q.set_job_end(id);
+  return ask_node(q, on, last_word_ms);
+}
+
+std::string progress_text(const std::string& doing, const std::string& subject, std::uint64_t done,
+                          std::uint64_t total) {
+  if (doing.empty()) return {};
+  if (doing == "booting") return subject + ": " + doing;
+  std::string out = subject + ": " + doing + ", " + format_size(done);
+  if (total != 0)
+    out = subject + ": " + doing + ", " + std::to_string(done * 100 / total) + " % of " +
+          format_size(total);
+  return out;
+}
+
+node_job::node_job(std::string subject, std::uint32_t timeout_ms)
+    : subject_(std::move(subject)), timeout_ms_(timeout_ms), id_(random_bits()) {}
+
+pb::Upload::Purpose node_job::purpose_of(const pb::ImageImport& image) const {
+  pb::Upload::Purpose out;
+  out.set_job(id_);
+  out.set_name(image.name());
+  out.set_tenant(image.tenant());
+  out.set_vm(image.vm());
+  out.set_foreign(image.has_foreign());
+  return out;
+}
+
+task::step node_job::ask(const pb::Query& q) const {
+  return send_one(ask_node(q, on_, timeout_ms_));
+}
+
+task::step node_job::start(pb::JobStart what, node_id on) {
+  is_started_ = true;
+  on_ = on;
+  what.set_id(id_);
+  pb::Query q;
+  *q.mutable_job_start() = std::move(what);
+  return ask(q);
+}
+
+task::step node_job::on_timer() {
+  pb::Query q;
+  q.set_job_show(id_);
+  return ask(q);
+}
+
+std::vector<request> node_job::last_words() const {
+  if (!is_started_) return {};
+  return {end_on_node(id_, on_)};
+}
+
+request node_job::end_before_start(node_id on) const { return end_on_node(id_, on); }
+
+std::string node_job::what_goes_on() const {
+  return task_ == 0 ? std::string{} : goes_on_as_task(subject_, task_);
+}
+
+std::optional<task::step> node_job::on_reply(const reply& r) {
+  auto got = result_of(r);
+  const bool again = is_passing(got) && ++lost_ <= lost_max && on_;
+  if (!got.ok() && !again) {
+    end_ = std::move(got);
+    return std::nullopt;
+  }
+  task::step wait{.what = task::step::kind::wait, .wait_ms = ask_again_ms};
+  if (again) return wait;
+  lost_ = 0;
+  on_ = got.node;
+  const auto& job = got.answer->job();
+  if (job.id() != 0) id_ = job.id();  // the same work may have been under way
+  task_ = job.task();
+  if (!job.ended()) {
+    wait.progress = progress_text(job.doing(), subject_, job.done_bytes(), job.total_bytes());
+    return wait;
+  }
+  end_ = std::move(got);
+  if (job.error() != 0) {
+    end_ = result_of(make_error(static_cast<errc>(job.error()), job.message(), job.hint()));
+    return std::nullopt;
+  }
+  notes_.assign(job.notes().begin(), job.notes().end());
+  auto answer = std::make_shared<pb::Answer>();
+  if (job.has_fetched())
+    *answer->mutable_job() = job;
+  else
+    *answer->mutable_images()->add_items() = job.image();
+  end_.answer = std::move(answer);
+  return std::nullopt;
+}
+
+}  // namespace blixard::repl

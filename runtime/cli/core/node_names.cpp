@@ -1,0 +1,149 @@
+#include "runtime/cli/core/node_names.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/node_name.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/node_number.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::string_view before_id = "node ";
+
+bool is_number(std::string_view text) { return parse_unsigned(text).has_value(); }
+
+/// The name that a word for a node stands for; empty: it is a number, or the command's to refuse.
+std::string name_in(const invocation& inv, std::string word) {
+  for (auto& c : word)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  const bool is_any_node = word == "any" && inv.spec->name() == "vm set";
+  return is_number(word) || !is_dns_label(word) || is_any_node ? std::string{} : word;
+}
+
+/// Calls `f(text)` for each word that stands for a node, while it returns true.
+template <class Invocation, class F>
+bool for_each_node(Invocation& inv, F&& f) {
+  const auto& specs = inv.spec->args;
+  for (std::size_t i = 0; i < std::min(inv.args.size(), specs.size()); ++i)
+    if (specs[i].kind == completes::node && !f(inv.args[i])) return false;
+  for (const auto& flag : inv.spec->flags) {
+    const auto given = inv.flags.find(flag.name);
+    if (flag.kind != completes::node || given == inv.flags.end()) continue;
+    for (auto& value : given->second)
+      if (!f(value)) return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+node_names::node_names(const command_result& answer) {
+  if (!answer.ok() || !answer.answer) return;
+  for (const auto& node : answer.answer->nodes().nodes()) add(node.id(), node.name());
+}
+
+void node_names::add(std::uint64_t id, const std::string& name) {
+  if (is_own_node_name(id, name) && !reads_as_node_number(name)) names_[id] = name;
+}
+
+std::string node_names::of(std::uint64_t id) const {
+  const auto known = names_.find(id);
+  return known == names_.end() ? std::to_string(id) : known->second;
+}
+
+std::string node_names::of(const google::protobuf::RepeatedField<std::uint64_t>& ids) const {
+  std::string out;
+  for (const auto id : ids) out += (out.empty() ? "" : ", ") + of(id);
+  return out;
+}
+
+std::string node_names::in(std::string_view sentence) const {
+  std::string out;
+  for (auto at = sentence.find(before_id); at != std::string_view::npos;
+       at = sentence.find(before_id)) {
+    out += sentence.substr(0, at + before_id.size());
+    sentence.remove_prefix(at + before_id.size());
+    const auto digits = sentence.substr(0, sentence.find_first_not_of("0123456789"));
+    const auto id = parse_unsigned(digits);
+    out += id ? of(*id) : std::string{digits};
+    sentence.remove_prefix(digits.size());
+  }
+  return out.append(sentence);
+}
+
+tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) const {
+  std::vector<std::uint64_t> ids;
+  for (const auto& [id, known] : names_)
+    if (known == name) ids.push_back(id);
+  if (ids.size() == 1) return ids[0];
+  if (ids.size() > 1)
+    return build::refuse("nodes " + std::to_string(ids[0]) + " and " + std::to_string(ids[1]) +
+                             " are both called " + build::shown(name),
+                         "name it by its number", errc::conflict);
+  constexpr std::string_view usual = "node-";
+  if (name.starts_with(usual))
+    if (const auto id = parse_unsigned(name.substr(usual.size()))) return *id;
+  return build::refuse("there is no node " + build::shown(name), "see `node list`",
+                       errc::not_found);
+}
+
+request ask_for_names(std::uint32_t timeout_ms, names_from whom) {
+  const bool is_local = whom == names_from::this_node;
+  pb::Query q;
+  q.set_stale(is_local);
+  q.mutable_node_list()->set_names(true);
+  request_context c;
+  c.timeout_ms = timeout_ms;
+  return build::make_request(is_local ? frame_kind::local : frame_kind::query, q, c);
+}
+
+bool is_from_a_witness(const command_result& answer) {
+  return answer.failure.code == errc::invalid_state;
+}
+
+bool names_a_node(const invocation& inv) {
+  if (inv.spec->act == action::watch) {
+    const auto watched = parse_command(inv.args);
+    return watched && watched->spec->act != action::watch && names_a_node(*watched);
+  }
+  return !for_each_node(inv, [&](const std::string& word) { return name_in(inv, word).empty(); });
+}
+
+bool tells_of_nodes_meanwhile(const invocation& inv) {
+  return inv.spec->act == action::watch || inv.has("--follow") || inv.spec->verb == "drain" ||
+         inv.has("--back");
+}
+
+tl::expected<void, error> put_numbers(const node_names& names, invocation& inv) {
+  tl::expected<void, error> out;
+  for_each_node(inv, [&](std::string& word) {
+    const auto name = name_in(inv, word);
+    if (name.empty()) return true;
+    const auto id = names.id_of(name);
+    if (id)
+      word = std::to_string(*id);
+    else
+      out = tl::unexpected(id.error());
+    return id.has_value();
+  });
+  return out;
+}
+
+bool tells_of_nodes(const command_result& r) {
+  if (r.disks || r.each) return true;
+  if (r.failure.message.find(before_id) != std::string::npos) return true;
+  if (!r.answer) return false;
+  const auto& a = *r.answer;
+  return a.has_vm() || a.has_vms() || a.has_decision() || a.has_images() || a.has_disks() ||
+         a.has_tasks() || a.has_forecast();
+}
+
+const node_names& invocation::names() const {
+  static const node_names none;
+  return nodes ? *nodes : none;
+}
+
+}  // namespace blixard::repl

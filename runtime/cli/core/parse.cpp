@@ -1,0 +1,340 @@
+// From words to an invocation: which command, which flags, how many arguments.
+#include <algorithm>
+#include <iterator>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/suggest.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/core/braces.hpp"
+#include "runtime/cli/core/commands.hpp"
+#include "runtime/cli/core/node_job.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::array common{
+    flag_spec{.name = "-o",
+              .value = "FORM",
+              .help = "table or json",
+              .kind = completes::choice,
+              .choices = "table|json"},
+    flag_spec{
+        .name = "--timeout", .value = "S", .help = "how many seconds to wait for the answer [10]"},
+};
+
+constexpr std::size_t word_max = 60;  // of a word that somebody may have mistyped
+
+tl::unexpected<error> parse_error(std::string message, std::string hint) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+/// The words that may stand first, or behind `group`.
+std::vector<std::string> words_after(std::string_view group) {
+  std::vector<std::string> out;
+  for (const auto& c : command_table()) {
+    std::string word;
+    if (group.empty())
+      word = c.group.empty() ? c.verb : c.group;
+    else if (c.group == group)
+      word = c.verb;
+    if (!word.empty() && std::ranges::find(out, word) == out.end()) out.push_back(word);
+  }
+  return out;
+}
+
+std::string join(std::span<const std::string> words, std::string_view between) {
+  std::string out;
+  for (const auto& w : words) out += (out.empty() ? "" : std::string(between)) + w;
+  return out;
+}
+
+std::string lower_case(std::string word) {
+  for (char& c : word)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  return word;
+}
+
+/// As much of a word as has room in a line.
+std::string shortened(const std::string& word) { return abridged(word, word_max); }
+
+/// `virsh destroy` cuts the power, others delete by that name: whoever types it is told both.
+bool is_ambiguous(std::span<const std::string> words) {
+  return words[0] == "destroy" || (words[0] == "vm" && words.size() > 1 && words[1] == "destroy");
+}
+
+tl::unexpected<error> unknown_command(std::span<const std::string> words) {
+  if (is_ambiguous(words))
+    return parse_error(
+        "unknown command " + words[0] + (words[0] == "vm" ? " destroy" : ""),
+        "`vm stop NAME --force` cuts the power, `vm delete NAME` deletes a VM with its disk");
+  const auto first = words_after({});
+  if (std::ranges::find(first, words[0]) == first.end()) {
+    // Somebody who types the verb alone ("create web") is told the whole command.
+    for (const auto& c : command_table())
+      if (c.verb == words[0] && !c.group.empty())
+        return parse_error("unknown command " + words[0], "did you mean " + c.name() + "?");
+    if (words[0] == "bye" || words[0] == "q")
+      return parse_error("unknown command " + words[0], "did you mean quit?");
+    if (words[0].size() > word_max)
+      return parse_error("unknown command " + shortened(words[0]), "try help");
+    auto hint = did_you_mean(lower_case(words[0]), first);
+    return parse_error("unknown command " + words[0], hint.empty() ? "try help" : std::move(hint));
+  }
+  const auto verbs = words_after(words[0]);
+  if (words.size() == 1)
+    return parse_error(words[0] + " needs a verb", words[0] + " " + join(verbs, " | "));
+  const auto near =
+      words[1].size() > word_max ? std::string{} : nearest(lower_case(words[1]), verbs);
+  return parse_error("unknown command " + words[0] + " " + shortened(words[1]),
+                     near.empty() ? words[0] + " " + join(verbs, " | ")
+                                  : "did you mean " + words[0] + " " + near + "?");
+}
+
+/// What word processors and chats put in the place of quotes, dashes and blanks; empty: none of it.
+std::string typographic_hint(std::span<const std::string> words) {
+  for (const std::string_view word : words) {
+    for (const std::string_view quote : {"“", "”", "„", "‘", "’"})
+      if (word.starts_with(quote) || word.ends_with(quote))
+        return std::string{quote} + " is a typographic quote: type \" or '";
+    for (const std::string_view dash : {"–", "—"})
+      if (word.starts_with(dash)) return std::string{dash} + " is a typographic dash: type --";
+    if (word.find("\u00a0") != std::string_view::npos)
+      return "it contains a no-break space: type a normal space";
+  }
+  return {};
+}
+
+const command_spec* find_command(std::span<const std::string> words) {
+  std::string_view first = words[0];
+  if (first == "exit") first = "quit";  // what fingers type
+  for (const auto& c : command_table()) {
+    const bool bare = c.group.empty() && c.verb == first;
+    const bool full = words.size() > 1 && c.group == words[0] && c.verb == words[1];
+    if (bare || full) return &c;
+  }
+  return nullptr;
+}
+
+/// The command's own flag of that name, else a common one, else nullptr.
+const flag_spec* find_flag(const command_spec& c, std::string_view name) {
+  for (const auto flags : {c.flags, common_flags()})
+    for (const auto& f : flags)
+      if (f.name == name) return &f;
+  return nullptr;
+}
+
+tl::unexpected<error> unknown_flag(const command_spec& c, const std::string& flag) {
+  std::vector<std::string> names;
+  for (const auto flags : {c.flags, common_flags()})
+    for (const auto& f : flags) names.emplace_back(f.name);
+  auto hint = flag.size() > word_max ? std::string{} : did_you_mean(flag, names);
+  if (hint.empty()) hint = "see help " + c.name() + "; -- ends the flags";
+  return parse_error("unknown flag " + shortened(flag) + " of " + c.name(), std::move(hint));
+}
+
+bool looks_like_flag(std::string_view word) {
+  if (word.size() < 2 || word[0] != '-') return false;
+  const char second = word[1];
+  return second == '-' || (second >= 'a' && second <= 'z') || (second >= 'A' && second <= 'Z');
+}
+
+/// Reads the words behind a command's name into an invocation.
+class reader {
+ public:
+  reader(const command_spec& spec, std::span<const std::string> words) : words_(words) {
+    out_.spec = &spec;
+  }
+
+  tl::expected<invocation, error> run() {
+    const bool takes_rest = !spec().args.empty() && spec().args.back().rest;
+    bool flags_end = false;
+    for (; at_ < words_.size(); ++at_) {
+      const auto& word = words_[at_];
+      if (!flags_end && word == "--") {
+        flags_end = true;
+      } else if (!flags_end && looks_like_flag(word)) {
+        if (auto ok = take_flag(word); !ok) return tl::unexpected(ok.error());
+      } else if (!spec().args.empty() && spec().args.back().several) {
+        if (auto ok = take_several(word); !ok) return tl::unexpected(ok.error());
+      } else {
+        out_.args.push_back(word);
+        // The rest is another command, with flags of its own.
+        flags_end = flags_end || (takes_rest && out_.args.size() >= spec().args.size());
+      }
+    }
+    if (auto ok = check_count(); !ok) return tl::unexpected(ok.error());
+    take_names();
+    if (out_.has(time_limit.name) &&
+        std::ranges::find(spec().flags, time_limit.name, &flag_spec::name) != spec().flags.end())
+      out_.flags[std::string{has_time_limit}] = {""};
+    return std::move(out_);
+  }
+
+ private:
+  [[nodiscard]] const command_spec& spec() const { return *out_.spec; }
+
+  tl::expected<void, error> take_flag(const std::string& word) {
+    const auto equals = word.starts_with("--") ? word.find('=') : std::string::npos;
+    const auto name = word.substr(0, equals);
+    const auto* flag = find_flag(spec(), name);
+    if (flag == nullptr) return unknown_flag(spec(), name);
+    auto& values = out_.flags[name];
+    if (!values.empty() && !flag->repeated)
+      return parse_error(name + " is given twice", "see help " + spec().name());
+    if (flag->value.empty()) {
+      if (equals != std::string::npos)
+        return parse_error(name + " takes no value", "see help " + spec().name());
+      values.emplace_back();
+      return {};
+    }
+    std::string value;
+    if (equals != std::string::npos)
+      value = word.substr(equals + 1);
+    else if (++at_ < words_.size())
+      value = words_[at_];
+    else
+      return parse_error(name + " needs a value", name + " " + std::string(flag->value));
+    if (auto ok = check_text(*flag, value); !ok) return ok;
+    if (auto ok = check_choice(*flag, value); !ok) return ok;
+    values.push_back(std::move(value));
+    return {};
+  }
+
+  /// New names stand together: in `vm create web --stopped yes` the last word is none.
+  tl::expected<void, error> take_several(const std::string& word) {
+    const bool is_apart = !out_.args.empty() && at_ != behind_names_;
+    const bool is_odd = !out_.args.empty() && word.find('{') == std::string::npos &&
+                        !is_dns_label(lower_case(word));
+    if ((is_apart || is_odd) && spec().args.back().kind == completes::name)
+      return unexpected_word(word);
+    behind_names_ = at_ + 1;
+    auto names = expand_braces(word);
+    if (!names) return tl::unexpected(names.error());
+    if (names->size() > 1 && out_.args.size() + names->size() > braces_names_max)
+      return parse_error(
+          "the braces stand for more than " + std::to_string(braces_names_max) + " names",
+          "give several commands");
+    std::ranges::move(*names, std::back_inserter(out_.args));
+    return {};
+  }
+
+  [[nodiscard]] tl::unexpected<error> unexpected_word(const std::string& word) const {
+    return parse_error("unexpected word \"" + shortened(word) + "\"",
+                       short_usage() + "; quote words that contain spaces");
+  }
+
+  /// Arguments may be any bytes (keys and values are), what a flag says is text.
+  static tl::expected<void, error> check_text(const flag_spec& flag, const std::string& value) {
+    const std::string name(flag.name);
+    if (flag.bytes) return {};
+    if (!is_utf8(value)) return parse_error(name + " is not UTF-8", "write it in UTF-8");
+    if (value.find('\0') != std::string::npos)  // a program would see what stands before it
+      return parse_error(name + " contains a NUL character", "remove it: text cannot contain one");
+    return {};
+  }
+
+  static tl::expected<void, error> check_choice(const flag_spec& flag, const std::string& value) {
+    if (flag.kind != completes::choice) return {};
+    const auto choices = split_choices(flag.choices);
+    if (std::ranges::find(choices, value) != choices.end()) return {};
+    auto hint = value.size() > word_max ? std::string{} : did_you_mean(value, choices);
+    if (hint.empty()) hint = "one of " + join(choices, ", ");
+    return parse_error(std::string(flag.name) + ": \"" + shortened(value) + "\" is not known",
+                       std::move(hint));
+  }
+
+  /// Names are DNS labels, which are the same in capitals. "bridge:LINK" is none.
+  static void take_name(std::string& word) {
+    if (word.find(':') == std::string::npos) word = lower_case(std::move(word));
+  }
+  void take_names() {
+    const auto& args = spec().args;
+    for (std::size_t i = 0; i < out_.args.size() && !args.empty(); ++i)
+      if (is_label(args[std::min(i, args.size() - 1)].kind)) take_name(out_.args[i]);
+    for (auto& [name, values] : out_.flags)
+      if (const auto* flag = find_flag(spec(), name); flag != nullptr && is_label(flag->kind))
+        std::ranges::for_each(values, take_name);
+  }
+
+  /// As much as a person reads in a hint.
+  [[nodiscard]] std::string short_usage() const {
+    constexpr std::size_t readable = 150;
+    auto usage = usage_of(spec());
+    if (usage.size() <= readable) return "usage: " + usage;
+    usage.erase(std::min(usage.find(" [--"), readable));
+    return "usage: " + usage + " [FLAG...]; help " + spec().name() + " lists the flags";
+  }
+
+  tl::expected<void, error> check_count() {
+    const auto& args = spec().args;
+    std::size_t required = 0;
+    for (const auto& a : args) required += a.optional ? 0 : 1;
+    const bool several = !args.empty() && args.back().several;
+    if (spec().act == action::several && out_.has("--label")) return {};
+    if (out_.args.size() < required)
+      return parse_error(spec().name() + " needs " + std::string(args[out_.args.size()].name),
+                         short_usage());
+    const bool takes_rest = !args.empty() && args.back().rest;
+    if (out_.args.size() > args.size() && !takes_rest && !several)
+      return unexpected_word(out_.args[args.size()]);
+    for (std::size_t i = 0; i < std::min(args.size(), out_.args.size()); ++i) {
+      if (args[i].kind != completes::choice) continue;
+      const flag_spec as_flag{
+          .name = spec().verb, .kind = args[i].kind, .choices = args[i].choices};
+      if (auto ok = check_choice(as_flag, out_.args[i]); !ok) return ok;
+    }
+    return {};
+  }
+
+  std::span<const std::string> words_;
+  std::size_t at_ = 0;
+  std::size_t behind_names_ = 0;
+  invocation out_;
+};
+
+}  // namespace
+
+std::span<const flag_spec> common_flags() { return common; }
+
+bool invocation::has(std::string_view flag) const { return flags.contains(flag); }
+
+std::optional<std::string> invocation::value(std::string_view flag) const {
+  const auto at = flags.find(flag);
+  return at == flags.end() ? std::nullopt : std::optional(at->second.back());
+}
+
+std::span<const std::string> invocation::values(std::string_view flag) const {
+  const auto at = flags.find(flag);
+  return at == flags.end() ? std::span<const std::string>{} : at->second;
+}
+
+std::string_view invocation::arg(std::size_t i) const {
+  return i < args.size() ? std::string_view(args[i]) : std::string_view{};
+}
+
+std::string command_spec::name() const {
+  return group.empty() ? std::string(verb) : std::string(group) + " " + std::string(verb);
+}
+
+std::vector<std::string> split_choices(std::string_view choices) {
+  std::vector<std::string> out;
+  while (!choices.empty()) {
+    const auto bar = choices.find('|');
+    out.emplace_back(choices.substr(0, bar));
+    choices.remove_prefix(bar == std::string_view::npos ? choices.size() : bar + 1);
+  }
+  return out;
+}
+
+tl::expected<invocation, error> parse_command(std::span<const std::string> words) {
+  if (words.empty()) return parse_error("there is no command", "try help");
+  const auto* spec = find_command(words);
+  auto out = spec == nullptr ? unknown_command(words)
+                             : reader(*spec, words.subspan(spec->group.empty() ? 1 : 2)).run();
+  if (out) return out;
+  if (auto hint = typographic_hint(words); !hint.empty()) out.error().hint = std::move(hint);
+  return out;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,203 @@
+#include "runtime/cli/core/procedure.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+// ---------------------------------------------------------------- watch
+
+class repeated final : public procedure {
+ public:
+  repeated(const procedure_plan& plan, std::uint32_t pause_ms)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), who_(plan.who), pause_ms_(pause_ms) {}
+
+  task::step start(task_clock now) override {
+    before_ = sent_;
+    work_.emplace(inv_, operation_id{}, timeout_ms_, who_);
+    return pass(work_->start(now));
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    return pass(work_->on_reply(r, now, which - before_));
+  }
+  task::step on_timer(task_clock now) override {
+    return work_ ? pass(work_->on_timer(now)) : start(now);
+  }
+  task::step on_choice(bool yes, task_clock now) override {
+    return pass(work_->on_choice(yes, now));
+  }
+  std::vector<request> last_words() override {
+    return work_ ? work_->last_words() : std::vector<request>{};
+  }
+
+ private:
+  /// What the task wants; its end is a partial result.
+  task::step pass(task::step s) {
+    sent_ += s.send.size();
+    if (s.what != kind::finish) return s;
+    work_.reset();  // all that it asked is answered
+    s.what = kind::wait;
+    s.wait_ms = pause_ms_;
+    return s;
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const asker who_;
+  const std::uint32_t pause_ms_;
+  std::optional<task> work_;  // nothing between two runs
+  std::size_t sent_ = 0;
+  std::size_t before_ = 0;  // requests of the runs before this one
+};
+
+// ---------------------------------------------------------------- what older members would misread
+
+class from_level final : public procedure {
+ public:
+  from_level(const procedure_plan& plan, std::uint32_t level)
+      : inv_(plan.inv), timeout_ms_(plan.timeout_ms), op_(plan.op), level_(level) {}
+
+  task::step start(task_clock now) override {
+    until_ = deadline{now, timeout_ms_};
+    if (const auto whole = command(now); !whole) return finish_with(whole.error());
+    return send_one(build::local_status(timeout_ms_));
+  }
+  task::step on_reply(const reply& r, task_clock now, std::size_t which) override {
+    auto got = result_of(r);
+    if (which != 0 || !got.ok()) return finish_with(std::move(got));
+    if (got.answer->status().level() < level_) return finish_with(members_are_older());
+    return send_one(command(now));
+  }
+
+ private:
+  [[nodiscard]] tl::expected<request, error> command(task_clock now) const {
+    request_context c;
+    c.now_ms = now.wall_ms;
+    c.client = op_.client;
+    c.seq = op_.seq;
+    c.timeout_ms = until_.left_ms(now);
+    return inv_.spec->build(inv_, c);
+  }
+
+  const invocation inv_;
+  const std::uint32_t timeout_ms_;
+  const operation_id op_;
+  const std::uint32_t level_;
+  deadline until_;
+};
+
+}  // namespace
+
+task::step finish_with(command_result r) { return {.what = kind::finish, .result = std::move(r)}; }
+task::step finish_with(const error& e) { return finish_with(result_of(e)); }
+
+task::step send_one(tl::expected<request, error> r) {
+  if (!r) return finish_with(r.error());
+  task::step out{.what = kind::send};
+  out.send.push_back(std::move(*r));
+  return out;
+}
+
+task::step procedure::on_timer(task_clock /*now*/) { return {.what = kind::send}; }
+task::step procedure::on_choice(bool /*yes*/, task_clock /*now*/) { return {.what = kind::send}; }
+
+std::vector<request> procedure::last_words() { return {}; }
+
+std::unique_ptr<procedure> make_procedure(const procedure_plan& plan) {
+  const auto& spec = *plan.inv.spec;
+  if (spec.steps != nullptr) return spec.steps(plan);
+  const bool several =
+      spec.act == action::several && (names_several(plan.inv).value_or(false) ||
+                                      (asks_first(plan.inv, plan.who) && !plan.inv.args.empty()));
+  return several ? make_several(plan) : nullptr;
+}
+
+std::unique_ptr<procedure> make_watch(const procedure_plan& plan, std::uint32_t pause_ms) {
+  return std::make_unique<repeated>(plan, pause_ms);
+}
+
+std::unique_ptr<procedure> make_from_level(const procedure_plan& plan, std::uint32_t level) {
+  return std::make_unique<from_level>(plan, level);
+}
+
+error members_are_older() {
+  return make_error(errc::unsupported,
+                    "members of the cluster run an earlier release, which cannot change that",
+                    "update them: `cluster status` says which");
+}
+
+command_result listed_only(command_result r, const invocation& list) {
+  const bool filters = list.has("--label") || list.has("--node") || list.has("--phase");
+  if (!filters || !r.ok() || !r.answer->has_vms()) return r;
+  auto checked = std::make_shared<pb::Answer>(*r.answer);
+  build::drop_unlisted(list, *checked->mutable_vms());
+  r.answer = std::move(checked);
+  return r;
+}
+
+task::step pages::ask(task_clock now, std::uint32_t timeout_ms) const {
+  request_context c;
+  c.now_ms = now.wall_ms;
+  c.timeout_ms = timeout_ms;
+  auto r = list_.and_then([&](const invocation& inv) { return inv.spec->build(inv, c); });
+  return send_one(std::move(r));
+}
+
+bool pages::take(const reply& r) {
+  page_ = listed_only(result_of(r), *list_);
+  if (!page_.ok()) return true;
+  const auto& got = *page_.answer;
+  const auto next = got.nodes().next() != 0 ? std::to_string(got.nodes().next()) : got.vms().next();
+  truncated_ = next.empty() && (got.vms().truncated() || got.nodes().truncated());
+  if (next.empty()) return true;
+  list_->flags["--after"] = {next};
+  return false;
+}
+
+task::step loose_disks::ask(const invocation& inv, task_clock now, std::uint32_t timeout_ms) const {
+  request_context c;
+  c.now_ms = now.wall_ms;
+  c.timeout_ms = timeout_ms;
+  auto r = build::detached_disks(inv, after_, c);
+  return send_one(std::move(r));
+}
+
+bool loose_disks::take(const reply& r) {
+  page_ = result_of(r);
+  if (page_.failure.code == errc::unsupported)
+    page_ = {.answer = std::make_shared<const pb::Answer>()};
+  if (!page_.ok()) return true;
+  after_ = page_.answer->disks().next();
+  return after_.empty();
+}
+
+void loose_disks::add_bound(std::uint64_t node, some_names& alone, some_names& copied) const {
+  if (!page_.ok()) return;
+  for (const auto& d : page_.answer->disks().items()) {
+    const auto& copies = d.disk().copies();
+    if (std::ranges::count_if(copies, is_good) == 1 && is_good_on(copies, node_id{node}))
+      (copies.size() == 1 ? alone : copied).add("disk " + d.disk().name());
+  }
+}
+
+void some_names::add(const std::string& name) {
+  constexpr std::size_t shown = 5;
+  if (++count_ <= shown)
+    text_ += (count_ == 1 ? "" : ", ") + name;
+  else
+    ++more_;
+}
+
+std::string some_names::text() const {
+  return more_ == 0 ? text_ : text_ + " and " + std::to_string(more_) + " more";
+}
+
+}  // namespace blixard::repl

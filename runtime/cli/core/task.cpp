@@ -1,0 +1,366 @@
+#include "runtime/cli/core/task.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/vm_health.hpp"
+#include "messages/limits.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/units.hpp"
+#include "runtime/cli/commands/cluster/event.hpp"
+#include "runtime/cli/commands/vm/vm_job.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/node_names.hpp"
+#include "runtime/cli/core/procedure.hpp"
+#include "runtime/cli/core/shapes.hpp"
+#include "runtime/cli/core/suspension.hpp"
+
+namespace blixard::repl {
+namespace {
+
+constexpr std::uint32_t wait_poll_ms = 100;    // between two looks of `wait vm`
+constexpr std::uint32_t settle_poll_ms = 30;   // of `vm pause` and `vm resume`
+constexpr std::uint32_t follow_poll_ms = 300;  // between two of `vm logs --follow`
+constexpr std::uint32_t default_wait_ms = 60'000;
+constexpr std::uint32_t one_look_ms = 5'000;  // of a task that looks again
+
+/// A look that failed this way changes nothing and may simply be repeated.
+bool may_look_again(errc code) {
+  return code == errc::no_leader || code == errc::not_leader || code == errc::unavailable ||
+         code == errc::overloaded || code == errc::leadership_lost ||
+         code == errc::connection_lost || code == errc::timeout;
+}
+
+/// A node would close the connection over a larger one, or refuse it.
+tl::expected<void, error> check_size(const request& r) {
+  const bool logged = r.kind == frame_kind::command || r.kind == frame_kind::planned;
+  const auto most = logged ? limits::command_max_bytes : limits::frame_max_bytes;
+  if (r.body.size() <= most) return {};
+  return tl::unexpected(
+      make_error(errc::too_large, "the command has " + std::to_string(r.body.size()) + " bytes",
+                 "a command can have at most " + std::to_string(most) + " bytes in total"));
+}
+
+/// What a VM is when the command is done, for those that a person waits for; empty: at once.
+std::string_view settled_phase(const invocation& inv) {
+  if (inv.spec->verb == "pause") return "paused";
+  if (inv.spec->verb == "suspend") return suspended_phase;
+  if (inv.spec->verb == "resume") return "running";
+  return {};
+}
+
+/// It has ended, and only a command starts it again.
+bool has_ended(const command_result& r) {
+  if (!r.ok() || !r.answer || !r.answer->has_vm()) return false;
+  const auto& vm = r.answer->vm();
+  if (vm.phase() == pb::PHASE_FAILED) return vm.spec().restart().when() == pb::RESTART_NEVER;
+  // Nodes of levels 0 and 1 say it in words only.
+  const bool is_finished =
+      vm.has_why() ? vm.why().code() == pb::Why::FINISHED : vm.reason().starts_with("finished");
+  return vm.phase() == pb::PHASE_STOPPED && vm.desired() == pb::DESIRED_STOPPED && is_finished;
+}
+
+std::string says_more(const invocation& inv) {
+  return "`" + command_about("vm show", inv.value("--tenant").value_or(""), inv.arg(0)) +
+         "` says more";
+}
+
+tl::expected<std::uint32_t, error> duration_flag(const invocation& i, std::string_view flag,
+                                                 std::uint32_t absent) {
+  const auto text = i.value(flag);
+  if (!text) return absent;
+  const auto ms = parse_duration_ms(*text);
+  if (!ms || *ms == 0)
+    return tl::unexpected(make_error(errc::invalid_argument,
+                                     std::string(flag) + ": \"" + *text + "\" is not a duration",
+                                     "seconds, such as 2 or 0.5"));
+  return static_cast<std::uint32_t>(std::min<std::uint64_t>(*ms, UINT32_MAX));
+}
+
+}  // namespace
+
+task::task(invocation inv, operation_id op, std::uint32_t timeout_ms, asker who)
+    : outer_(std::move(inv)),
+      inner_(outer_),
+      act_(outer_.spec->act),
+      op_(std::move(op)),
+      who_(who) {
+  const auto keep = [this](auto&& value, std::uint32_t& to) {
+    if (value)
+      to = *value;
+    else
+      broken_ = value.error();
+  };
+  const bool waits = act_ == action::wait_vm;
+  keep(duration_flag(outer_, "--timeout",
+                     waits ? std::max(timeout_ms, default_wait_ms) : timeout_ms),
+       timeout_ms_);
+  if (act_ == action::follow) endless_ = outer_.has("--follow") || follows_events(outer_);
+  if (act_ != action::watch) {
+    make_procedure_of(outer_);
+    return;
+  }
+  endless_ = true;
+  std::uint32_t pause_ms = 0;
+  keep(duration_flag(outer_, "-n", 2000), pause_ms);
+  auto inner = parse_command(outer_.args);
+  if (!inner)
+    broken_ = inner.error();
+  else if (inner->spec->build == nullptr || inner->spec->act == action::wait_vm ||
+           inner->has("--follow") || follows_events(*inner))
+    broken_ =
+        make_error(errc::invalid_argument, inner->spec->name() + " cannot be watched",
+                   inner->has("--follow") ? "--follow already keeps running: leave out watch" : "");
+  if (broken_) return;
+  inner_ = std::move(*inner);
+  if (!inner_.has("-o") && outer_.has("-o")) inner_.flags["-o"] = outer_.flags["-o"];
+  inner_.nodes = outer_.nodes;
+  if (const auto ok = put_numbers(inner_.names(), inner_); !ok) broken_ = ok.error();
+  const auto each_ms = outer_.has("--timeout") ? timeout_ms_ : std::min(timeout_ms_, one_look_ms);
+  procedure_ = make_watch({.inv = inner_, .timeout_ms = each_ms, .who = who_}, pause_ms);
+}
+
+task::~task() = default;
+task::task(task&&) noexcept = default;
+task& task::operator=(task&&) noexcept = default;
+
+void task::make_procedure_of(const invocation& inv) {
+  if (act_ == action::several)
+    if (const auto ok = names_several(inv); !ok) broken_ = ok.error();
+  if (!broken_)
+    procedure_ = make_procedure({.inv = inv, .timeout_ms = timeout_ms_, .who = who_, .op = op_});
+  if (op_.client.empty() || !procedure_) return;
+  const auto whole = inv.spec->build(inv, {});
+  if (whole && whole->kind == frame_kind::admin) procedure_.reset();  // ask() refuses it
+  if (act_ == action::several || creates_several(inv))
+    broken_ =
+        make_error(errc::unsupported, inv.spec->name() + " of several VMs takes no client and seq",
+                   "give each VM a command, and a seq, of its own");
+}
+
+task::step task::start(task_clock now) {
+  deadline_ms_ = now.mono_ms + timeout_ms_;
+  if (broken_) return finish(result_of(*broken_));
+  if (act_ == action::help) {
+    auto text = help_text(outer_.args);
+    return finish(text ? result_of_text(std::move(*text)) : result_of(text.error()));
+  }
+  return procedure_ ? procedure_->start(now) : ask(now);
+}
+
+task::step task::ask(task_clock now) {
+  request_context c;
+  c.now_ms = now.wall_ms;
+  c.client = op_.client;
+  c.seq = op_.seq;
+  c.timeout_ms = act_ == action::wait_vm ? std::min(left_ms(now), one_look_ms)
+                 : endless_              ? std::min(timeout_ms_, one_look_ms)
+                                         : left_ms(now);
+  auto r = applied_ ? build::vm_show(inner_, c) : inner_.spec->build(inner_, c);
+  if (!r) return finish(result_of(r.error()));
+  if (auto ok = check_size(*r); !ok) return finish(result_of(ok.error()));
+  // Not a command of the log, so there is no first answer to repeat; doing it twice unasked is
+  // worse.
+  if (!op_.client.empty() && r->kind == frame_kind::admin)
+    return finish(result_of(
+        make_error(errc::unsupported,
+                   outer_.spec->name() + " takes no client and seq: a retry would run it twice",
+                   "leave them out, and look at `cluster status` before you repeat it")));
+  step out{.what = step::kind::send};
+  out.send.push_back(std::move(*r));
+  return out;
+}
+
+task::step task::on_reply(const reply& r, task_clock now, std::size_t which) {
+  if (procedure_) return procedure_->on_reply(r, now, which);
+  auto result = result_of(r);
+  switch (act_) {
+    case action::wait_vm:
+      return on_wait_reply(std::move(result), now);
+    case action::follow:
+      if (endless_) return on_follow_reply(std::move(result));
+      return finish_logs(std::move(result));
+    case action::several:
+      return on_settling_reply(std::move(result), now);
+    case action::request:
+      return finish(listed_only(std::move(result), inner_));
+    case action::console:
+    case action::help:
+    case action::watch:
+    case action::timing:
+    case action::source:
+    case action::quit:
+      return finish(std::move(result));
+  }
+  return finish(std::move(result));
+}
+
+task::step task::on_timer(task_clock now) {
+  if (procedure_) return procedure_->on_timer(now);
+  return ask(now);
+}
+
+task::step task::on_choice(bool yes, task_clock now) {
+  return procedure_ ? procedure_->on_choice(yes, now) : ask(now);
+}
+
+std::string task::what_goes_on() const {
+  return procedure_ ? procedure_->what_goes_on() : std::string{};
+}
+
+std::vector<request> task::last_words() {
+  return procedure_ ? procedure_->last_words() : std::vector<request>{};
+}
+
+task::step task::on_wait_reply(command_result r, task_clock now) {
+  const auto wanted = outer_.value("--for").value_or("running");
+  const auto phase = phase_of(r);
+  // A VM with a health check is up when it is well.
+  const bool is_not_well = phase == "running" && wanted == phase && !runs_well(r.answer->vm());
+  if (!phase.empty() && phase == wanted && !is_not_well) {
+    r.failure = {errc::ok, {}, {}, 0};
+    return finish(std::move(r));
+  }
+  if (r.failure.code == errc::not_found) {
+    procedure_ = make_job_search({.inv = inner_}, std::move(r));
+    return procedure_->start(now);
+  }
+  if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
+  if (has_ended(r) && wanted != "deleted")
+    return finish(result_of(make_error(errc::invalid_state,
+                                       outer_.args[0] + " is " + phase + ": " + reason_of(r),
+                                       says_more(inner_))));
+  // The last look may get no answer in the time that is left: then the one before it tells.
+  if (!phase.empty()) {
+    seen_phase_ = phase;
+    seen_reason_ = is_not_well ? r.answer->vm().health_reason() : reason_of(r);
+    seen_fix_ = r.answer && r.answer->has_vm() ? r.answer->vm().fix() : "";
+  }
+  const auto left = left_ms(now);
+  if (left > 1) return again_after(std::min(wait_poll_ms, left - 1));
+  auto text = outer_.args[0] + " is not " + (seen_phase_ == wanted ? "well" : wanted) + " after " +
+              format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000);
+  if (!seen_phase_.empty()) text += ", it is " + seen_phase_;
+  if (!seen_reason_.empty()) text += ": " + seen_reason_;
+  if (seen_phase_.empty()) text += ": " + r.failure.message;
+  auto hint = seen_fix_.empty() ? says_more(inner_) : seen_fix_;
+  return finish(result_of(make_error(errc::timeout, std::move(text), std::move(hint))));
+}
+
+task::step task::on_settling_reply(command_result r, task_clock now) {
+  const auto wanted = settled_phase(inner_);
+  const auto phase = phase_of(r);
+  if (!applied_ && wanted == suspended_phase && r.failure.code == errc::internal)
+    r.failure.hint = "members may run an earlier release: `cluster status` says which";
+  if (!applied_ && (!r.ok() || wanted.empty() || who_ == asker::program))
+    return finish(std::move(r));
+  if (!applied_) index_ = r.index;
+  const auto& vm = r.answer ? r.answer->vm() : pb::Vm::default_instance();
+  if (const auto failure = suspension_failure(vm, index_)) return finish(result_of(*failure));
+  if (phase == wanted) {
+    auto note = lost_memory_note(vm, index_);
+    r.index = index_;
+    auto end = finish(std::move(r));
+    end.note = std::move(note);
+    return end;
+  }
+  // Memory takes its time: the wait lasts for as long as it gets on.
+  if (auto how_far = suspension_text(vm); how_far != seen_reason_ && !outer_.has("--timeout")) {
+    seen_reason_ = std::move(how_far);
+    timeout_ms_ = std::max(timeout_ms_, default_wait_ms);
+    deadline_ms_ = now.mono_ms + timeout_ms_;
+  }
+  const auto& name = inner_.args[0];
+  const bool ended = phase == "stopped" || phase == "failed" || phase == "deleted";
+  const bool was_taken_back = wanted == suspended_phase && !phase.empty() && !vm.has_suspension();
+  if (applied_ && (ended || was_taken_back))
+    return finish(
+        result_of(make_error(errc::invalid_state, name + " is now " + phase, says_more(inner_))));
+  applied_ = true;
+  if (!r.ok() && !may_look_again(r.failure.code)) return finish(std::move(r));
+  if (const auto left = left_ms(now); left > 1)
+    return again_after(std::min(settle_poll_ms, left - 1));
+  return finish(
+      result_of(make_error(errc::timeout,
+                           name + " is not " + std::string(wanted) + " after " +
+                               format_duration_ns(std::uint64_t{timeout_ms_} * 1'000'000) +
+                               (phase.empty() ? "" : ", it is " + phase),
+                           says_more(inner_))));
+}
+
+task::step task::finish_logs(command_result r) {
+  auto end = finish(std::move(r));
+  if (lacks_older_lines(*end.result, inner_))
+    end.note = "only the last " + std::to_string(end.result->answer->lines().lines_size()) +
+               " lines fit in one answer";
+  return end;
+}
+
+/// Whoever follows a console goes on whatever happens to nodes and connections, and hears of it.
+task::step task::on_follow_reply(command_result r) {
+  // A VM whose node is down is on none for a while.
+  const bool moves = r.failure.code == errc::invalid_state && told_by_;
+  if (!r.ok() && !moves && !may_look_again(r.failure.code)) return finish(std::move(r));
+  const bool was_lost = std::exchange(lost_, !r.ok());
+  if (!r.ok()) {
+    auto next = again_after(follow_poll_ms);
+    if (!was_lost)
+      next.note = "no answer about " + inner_.args[0] + " (" + r.failure.message +
+                  "); output resumes when a node answers";
+    return next;
+  }
+  auto next = r.answer->lines().next().empty() ? compare_last_lines(r) : go_on_following(r);
+  if (was_lost && next.note.empty())
+    next.note = inner_.args[0] + " can be reached again, through node " + to_string(r.node);
+  return next;
+}
+
+/// The answer has what came since the one before.
+task::step task::go_on_following(command_result r) {
+  auto next = again_after(follow_poll_ms);
+  const auto& got = r.answer->lines();
+  const auto before = std::exchange(told_by_, r.node);
+  inner_.flags["--after"] = {got.next()};
+  if (got.skipped() && before != r.node)
+    next.note = inner_.args[0] + " moved from node " + to_string(before) + " to node " +
+                to_string(r.node) + "; its console there:";
+  else if (got.skipped())
+    next.note = "lines are missing here: they are not kept any more";
+  if (got.lines().empty()) return next;
+  auto lines = lines_of(r);
+  // What is not the rest of the line that was begun stands on one of its own.
+  if (got.skipped() && open_line_) lines.insert(lines.begin(), std::string{});
+  open_line_ = got.partial();
+  next.result = result_of_lines(r, lines);
+  return next;
+}
+
+/// A node of the first release tells the last lines again and again.
+task::step task::compare_last_lines(const command_result& r) {
+  auto next = again_after(follow_poll_ms);
+  auto lines = lines_of(r);
+  auto fresh = first_answer_ ? lines : new_lines(seen_, lines);
+  first_answer_ = false;
+  seen_ = std::move(lines);
+  if (!fresh.empty()) next.result = result_of_lines(r, fresh);
+  return next;
+}
+
+task::step task::again_after(std::uint32_t ms) { return {.what = step::kind::wait, .wait_ms = ms}; }
+
+task::step task::finish(command_result r) {
+  return {.what = step::kind::finish, .result = std::move(r)};
+}
+
+std::uint32_t task::left_ms(task_clock now) const {
+  return now.mono_ms < deadline_ms_ ? static_cast<std::uint32_t>(deadline_ms_ - now.mono_ms) : 1;
+}
+
+std::vector<std::string> new_lines(const std::vector<std::string>& before,
+                                   const std::vector<std::string>& now) {
+  for (std::size_t n = std::min(before.size(), now.size()); n > 0; --n)
+    if (std::equal(before.end() - static_cast<std::ptrdiff_t>(n), before.end(), now.begin()))
+      return {now.begin() + static_cast<std::ptrdiff_t>(n), now.end()};
+  return now;
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,90 @@
+// What came of a command, for programs: one object per line. Fields may be added, none goes. What
+// each kind of answer looks like is its noun's (resource.hpp).
+#include "runtime/cli/commands/cluster/event.hpp"
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/resource.hpp"
+
+namespace blixard::repl {
+namespace {
+
+std::string_view op_name(errc code) {
+  switch (outcome_of(code)) {
+    case outcome::ok:
+      return "ok";
+    case outcome::fail:
+      return "fail";
+    case outcome::info:
+      return "info";
+  }
+  return "info";
+}
+
+json error_json(const error& e, const invocation* inv) {
+  json out{{"code", to_string(e.code)},
+           {"message", e.message.empty() ? std::string(to_string(e.code)) : e.message}};
+  if (!e.hint.empty()) out["hint"] = hint_of(e, inv);
+  if (e.code == errc::overloaded || e.retry_after_ms != 0) out["retry_after_ms"] = e.retry_after_ms;
+  return out;
+}
+
+/// Of a command for several VMs: for each its name and what a command for it alone would answer.
+json each_json(const std::vector<command_result>& each, const invocation* inv) {
+  json out = json::array();
+  for (const auto& r : each) {
+    json one{{"name", r.about}, {"op", op_name(r.failure.code)}};
+    if (!r.ok()) one["error"] = error_json(r.failure, inv);
+    if (r.index) one["index"] = r.index.value();
+    if (r.answer && r.answer->has_vm()) one["result"] = vm_json(r.answer->vm());
+    out.push_back(std::move(one));
+  }
+  return {{"vms", std::move(out)}};
+}
+
+json result_json(const command_result& r, const invocation* inv) {
+  if (r.each) return each_json(*r.each, inv);
+  if (r.disks) return disks_json(*r.disks);
+  if (r.answer)
+    if (const auto* shown = view_of(static_cast<int>(r.answer->result_case()), inv))
+      return shown->as_json(r, inv);
+  return r.text.empty() ? json::object() : json{{"text", r.text}};
+}
+
+}  // namespace
+
+std::string render_json(const command_result& r, const invocation* inv, std::string_view id) {
+  if (r.ok() && r.answer && inv != nullptr && follows_events(*inv)) return event_lines(r);
+  json out = json::object();
+  out["op"] = op_name(r.failure.code);
+  if (!r.ok()) out["error"] = error_json(r.failure, inv);
+  if (r.index || r.ok()) out["index"] = r.index.value();
+  if (r.term || r.ok()) out["term"] = r.term.value();
+  if (r.node) out["node"] = r.node.value();
+  // A refused create still says why, per node; every other failure has no result.
+  const bool has_result =
+      r.each || (r.answer && r.answer->result_case() != pb::Answer::RESULT_NOT_SET);
+  if (r.ok() || has_result) out["result"] = result_json(r, inv);
+  auto text = out.dump(-1, ' ', false, json::error_handler_t::replace);
+  if (!id.empty()) text.insert(1, "\"id\":" + std::string(id) + ",");
+  return text;
+}
+
+std::vector<std::string> names_of(const command_result& r, const invocation& list) {
+  std::vector<std::string> out;
+  if (!r.ok()) return out;
+  for (const auto& part : result_json(r, &list))
+    if (part.is_array())
+      for (const auto& one : part) {
+        if (!one.is_object() || one.empty()) continue;
+        if (one.front().is_string()) out.push_back(one.front().get<std::string>());
+        if (one.front().is_number()) out.push_back(one.front().dump());
+      }
+  return out;
+}
+
+std::string fatal_event(int exit_code, std::string_view message) {
+  const json out{{"event", "fatal"}, {"code", exit_code}, {"error", message}};
+  return out.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+}  // namespace blixard::repl

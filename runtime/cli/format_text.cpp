@@ -1,0 +1,66 @@
+// What came of a command, for people: short, aligned, in units; what is wrong stands where it is
+// seen. What each kind of answer looks like is its noun's (resource.hpp).
+#include "runtime/cli/commands/vm/vm.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/format_helpers.hpp"
+#include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::repl {
+namespace {
+
+/// What became of each of several VMs, as far as it went well.
+std::string each_text(const std::vector<command_result>& each, const node_names& names) {
+  std::string out;
+  for (const auto& r : each)
+    if (r.ok())
+      out += r.answer && r.answer->has_vm() ? vm_line(r.answer->vm(), names) : r.about + ": ok\n";
+  return out.empty() && each.empty() ? "no VM has these labels\n" : out;
+}
+
+std::string done_text(const command_result& r) {
+  if (!r.text.empty()) return r.text + "\n";  // what was done, of a snapshot
+  return r.index ? "ok (index " + to_string(r.index) + ")\n" : "ok\n";
+}
+
+}  // namespace
+
+std::string render_failure(const command_result& r, const invocation* inv) {
+  const auto& e = r.failure;
+  const auto& names = inv == nullptr ? invocation{}.names() : inv->names();
+  if (r.each) {
+    std::string all;
+    for (const auto& one : *r.each)
+      if (!one.ok()) all += render_failure(one, inv);
+    return all;
+  }
+  // A key may be called like a node.
+  const bool has_nodes = inv != nullptr && inv->spec->group != "kv";
+  std::string out = "error: ";
+  if (!r.about.empty()) out += r.about + ": ";
+  out += e.message.empty() ? std::string(to_string(e.code))
+         : has_nodes       ? names.in(e.message)
+                           : e.message;
+  out += " (" + std::string(to_string(e.code));
+  if (e.retry_after_ms != 0) out += ", retry after " + std::to_string(e.retry_after_ms) + " ms";
+  out += ")\n";
+  if (r.answer && r.answer->has_decision())
+    out += rejected_text(r.answer->decision().rejected(), names);
+  if (r.answer && r.answer->has_vm()) out += rejected_text(r.answer->vm().rejected(), names);
+  const bool may_have_happened = inv != nullptr && build::changes_state(*inv);
+  if (may_have_happened && outcome_of(e.code) == outcome::info)
+    out += "note: the outcome is unknown, it may have happened\n";
+  if (!e.hint.empty()) out += "hint: " + hint_of(e, inv) + "\n";
+  return for_terminal(out);
+}
+
+std::string render_text(const command_result& r, const invocation& inv, std::size_t columns) {
+  if (r.each) return each_text(*r.each, inv.names());
+  if (!r.ok() && !(r.answer && r.answer->has_import_report())) return {};
+  if (r.disks) return disks_text(*r.disks, inv, columns);
+  if (!r.answer) return r.text;
+  const auto* shown = view_of(static_cast<int>(r.answer->result_case()), &inv);
+  return shown == nullptr ? done_text(r) : shown->text(r, inv, columns);
+}
+
+}  // namespace blixard::repl

@@ -1,0 +1,256 @@
+#include "runtime/cli/shell/driver.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/text_table.hpp"
+
+namespace blixard::shell {
+namespace {
+
+using repl::call_id;
+using repl::command_result;
+using repl::completes;
+using repl::completion;
+using repl::for_terminal;
+using repl::lines_of;
+using repl::names_of;
+using repl::port;
+using repl::reply;
+using repl::request;
+using repl::request_context;
+using repl::result_of;
+using repl::task;
+using repl::task_clock;
+
+constexpr std::uint64_t last_words_ms = 1000;
+
+/// Keeps what a port delivers until the driver looks at it.
+class driver {
+ public:
+  driver(port& p, task t, const driver_hooks& hooks)
+      : port_(p), task_(std::move(t)), hooks_(hooks) {}
+
+  command_result run() {
+    take(task_.start(system_clock()));
+    while (!end_) {
+      if (!wait()) return give_up();
+      port_.process();
+      while (!end_ && !put_off_.empty() && put_off_.begin()->first <= system_clock().mono_ms)
+        send(put_off_.extract(put_off_.begin()).mapped());
+      if (!end_ && timer_ms_ && system_clock().mono_ms >= *timer_ms_) {
+        timer_ms_.reset();
+        take(task_.on_timer(system_clock()));
+      }
+    }
+    return std::move(*end_);
+  }
+
+ private:
+  struct errand {
+    request what;
+    std::size_t which = 0;
+    std::uint64_t until_ms = 0;
+  };
+
+  void send(const errand& e) {
+    const auto id = std::make_shared<call_id>(0);
+    *id = port_.submit(e.what, [this, e, id](const reply& answer) {
+      calls_.erase(*id);
+      if (!put_off(e, answer)) take(task_.on_reply(answer, system_clock(), e.which));
+    });
+    calls_.insert(*id);
+  }
+
+  /// A node that says when to come again has done nothing: as after commands that were refused for
+  /// lack of rights. False: that is the answer, or the command has no time to wait for another.
+  bool put_off(errand e, const reply& answer) {
+    constexpr std::uint64_t answer_ms = 500;  // with less the outcome might be unknown
+    if (e.what.kind != frame_kind::command && e.what.kind != frame_kind::planned) return false;
+    const auto why = result_of(answer).failure;
+    const auto due_ms = system_clock().mono_ms + why.retry_after_ms;
+    if (why.code != errc::overloaded || why.retry_after_ms == 0 || due_ms + answer_ms > e.until_ms)
+      return false;
+    e.what.timeout_ms = static_cast<std::uint32_t>(e.until_ms - due_ms);
+    put_off_.emplace(due_ms, std::move(e));
+    return true;
+  }
+
+  void take(task::step s) {
+    const bool others = !s.note.empty() || s.result || s.what == task::step::kind::ask;
+    if (hooks_.progress && (others ? shows_progress_ : !s.progress.empty())) {
+      hooks_.progress(others ? std::string{} : s.progress);
+      shows_progress_ = !others;
+    }
+    if (!s.note.empty() && hooks_.note) hooks_.note(s.note);
+    switch (s.what) {
+      case task::step::kind::send:
+        if (s.wait_ms != 0) timer_ms_ = system_clock().mono_ms + s.wait_ms;
+        for (const auto& r : s.send) send({r, sent_++, system_clock().mono_ms + r.timeout_ms});
+        return;
+      case task::step::kind::ask: {
+        const bool yes = !hooks_.confirm || hooks_.confirm(s.question);
+        return take(task_.on_choice(yes, system_clock()));  // the clock behind the answer
+      }
+      case task::step::kind::wait:
+        if (s.result && hooks_.partial) hooks_.partial(*s.result);
+        timer_ms_ = system_clock().mono_ms + s.wait_ms;
+        return;
+      case task::step::kind::finish:
+        end_ = std::move(s.result);
+        return;
+    }
+  }
+
+  /// Nodes hear that nobody waits any more, if they can be reached at once. A task goes on.
+  command_result give_up() {
+    const auto goes_on = task_.what_goes_on();
+    const bool is_in_doubt = !calls_.empty() && goes_on.empty();
+    auto end =
+        result_of(make_error(errc::cancelled, "interrupted",
+                             is_in_doubt ? "requests already sent may still take effect" : ""));
+    if (shows_progress_) hooks_.progress({});
+    for (const auto id : calls_) port_.cancel(id);
+    calls_.clear();
+    if (!goes_on.empty()) {
+      if (hooks_.note) hooks_.note(goes_on);  // at once: a signal may end the process next
+      return end;
+    }
+    for (const auto& last : task_.last_words()) {
+      const auto id = std::make_shared<call_id>(0);
+      *id = port_.submit(last, [this, id](const reply&) { calls_.erase(*id); });
+      calls_.insert(*id);
+    }
+    for (const auto until = system_clock().mono_ms + last_words_ms; !calls_.empty();) {
+      const auto now = system_clock().mono_ms;
+      if (now >= until) break;
+      pollfd answers{port_.wait_fd(), POLLIN, 0};
+      const int left = static_cast<int>(until - now);
+      const int own = port_.wait_ms();
+      ::poll(&answers, 1, own < 0 ? left : std::min(own, left));
+      port_.process();
+    }
+    for (const auto id : calls_) port_.cancel(id);
+    return end;
+  }
+
+  /// Until something is to be done; false: the person wants out.
+  bool wait() {
+    int timeout = port_.wait_ms();
+    const auto until = [&timeout](std::uint64_t at_ms) {
+      const auto now = system_clock().mono_ms;
+      const int own = now < at_ms ? static_cast<int>(at_ms - now) : 0;
+      timeout = timeout < 0 ? own : std::min(timeout, own);
+    };
+    if (timer_ms_) until(*timer_ms_);
+    if (!put_off_.empty()) until(put_off_.begin()->first);
+    std::array<pollfd, 3> fds{pollfd{port_.wait_fd(), POLLIN, 0},
+                              pollfd{hooks_.interrupt_fd, POLLIN, 0},
+                              pollfd{hooks_.stop_fd, POLLIN, 0}};
+    ::poll(fds.data(), fds.size(), timeout);
+    if (fds[2].revents != 0) return false;
+    return fds[1].revents == 0 || !hooks_.interrupted();
+  }
+
+  port& port_;
+  task task_;
+  const driver_hooks& hooks_;
+  bool shows_progress_ = false;
+  std::size_t sent_ = 0;                          // requests so far
+  std::set<call_id> calls_;                       // that are not answered
+  std::multimap<std::uint64_t, errand> put_off_;  // by when they are sent again
+  std::optional<std::uint64_t> timer_ms_;
+  std::optional<command_result> end_;
+};
+
+}  // namespace
+
+task_clock system_clock() { return {.mono_ms = monotonic_ms(), .wall_ms = unix_time_ms()}; }
+
+void show_progress(const std::string& text) {
+  std::fputs(("\r\x1b[K" + for_terminal(text)).c_str(), stderr);
+}
+
+bool is_yes(std::string_view answer) {
+  return answer == "y" || answer == "Y" || answer == "yes" || answer == "Yes" || answer == "YES";
+}
+
+command_result run_task(port& p, task t, const driver_hooks& hooks) {
+  return driver(p, std::move(t), hooks).run();
+}
+
+command_result ask_once(port& p, const request& r) {
+  std::optional<command_result> out;
+  const auto id = p.submit(r, [&out](const reply& answer) { out = result_of(answer); });
+  const auto deadline = system_clock().mono_ms + r.timeout_ms + 100;
+  while (!out) {
+    const auto now = system_clock().mono_ms;
+    if (now >= deadline) {
+      p.cancel(id);
+      return result_of(make_error(errc::timeout, "no answer"));
+    }
+    const int left = static_cast<int>(deadline - now);
+    const int own = p.wait_ms();
+    pollfd fd{p.wait_fd(), POLLIN, 0};
+    ::poll(&fd, 1, own < 0 ? left : std::min(own, left));
+    p.process();
+  }
+  return std::move(*out);
+}
+
+namespace {
+
+command_result ask_for_node_names(port& p, std::uint32_t patience_ms) {
+  auto known = ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::this_node));
+  if (!repl::is_from_a_witness(known)) return known;
+  return ask_once(p, repl::ask_for_names(patience_ms, repl::names_from::leader));
+}
+
+/// For what is shown: numbers do, too.
+void learn_node_names(port& p, repl::invocation& inv) {
+  constexpr std::uint32_t patience_ms = 300;
+  if (const auto known = ask_for_node_names(p, patience_ms); known.ok())
+    inv.nodes = std::make_shared<const repl::node_names>(known);
+}
+
+}  // namespace
+
+tl::expected<void, error> number_nodes(port& p, repl::invocation& inv) {
+  constexpr std::uint32_t patience_ms = 5000;
+  if (!repl::names_a_node(inv)) {
+    if (repl::tells_of_nodes_meanwhile(inv)) learn_node_names(p, inv);
+    return {};
+  }
+  const auto known = ask_for_node_names(p, patience_ms);
+  if (!known.ok()) return tl::unexpected(known.failure);
+  auto names = std::make_shared<const repl::node_names>(known);
+  inv.nodes = names;
+  return repl::put_numbers(*names, inv);
+}
+
+void name_nodes(port& p, const command_result& r, repl::invocation& inv) {
+  if (!inv.nodes && repl::tells_of_nodes(r)) learn_node_names(p, inv);
+}
+
+std::vector<std::string> ask_names(port& p, const completion& wanted, std::uint32_t timeout_ms) {
+  if (wanted.live != completes::listed)
+    return lines_of(ask_once(p, repl::build::live_names(wanted, timeout_ms)));
+  const auto list = repl::build::list_of(wanted);
+  request_context context;
+  context.timeout_ms = timeout_ms;
+  const auto question = list.spec->build(list, context);
+  return question ? names_of(ask_once(p, *question), list) : std::vector<std::string>{};
+}
+
+}  // namespace blixard::shell

@@ -1,0 +1,377 @@
+#include "runtime/cli/shell/jsonl.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "messages/check.hpp"
+#include "runtime/base/text/json_depth.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/cluster/event.hpp"
+#include "runtime/cli/commands/vm/guest_output.hpp"
+#include "runtime/cli/core/ctl_exit.hpp"
+#include "runtime/cli/shell/script_lines.hpp"
+
+namespace blixard::shell {
+
+using repl::action;
+using repl::asker;
+using repl::command_result;
+using repl::ctl_exit_code;
+using repl::invocation;
+using repl::operation_id;
+using repl::parse_command;
+using repl::port;
+using repl::render_json;
+using repl::reply;
+using repl::result_of;
+using repl::split_words;
+using repl::task;
+using repl::task_clock;
+
+/// What one line asks for.
+struct jsonl_session::line_spec {
+  std::string id;  // JSON text; empty: a plain line
+  std::vector<std::string> words;
+  operation_id op;
+  std::optional<std::uint32_t> timeout_ms;
+};
+
+struct jsonl_session::running {
+  std::string id;  // empty: of a plain line
+  invocation inv;
+  task work;
+  std::optional<std::uint64_t> timer_ms;
+  std::size_t sent = 0;               // requests so far
+  std::optional<std::string> answer;  // of a plain line that waits for those before it
+};
+
+namespace {
+
+using json = nlohmann::json;
+
+tl::unexpected<error> refuse_line(std::string message, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+constexpr std::string_view members_hint =
+    R"(such as {"id":1,"cmd":"kv get k","timeout_ms":1000,"client":"c","seq":1})";
+
+/// The words of "cmd": a line, or an array of words.
+tl::expected<std::vector<std::string>, error> words_of(const json& cmd) {
+  if (cmd.is_string()) return split_words(cmd.get_ref<const std::string&>());
+  std::vector<std::string> out;
+  if (!cmd.is_array()) return refuse_line("cmd is neither text nor an array of words");
+  for (const auto& word : cmd) {
+    if (!word.is_string()) return refuse_line("cmd contains something that is not text");
+    out.push_back(word.get<std::string>());
+  }
+  return out;
+}
+
+tl::expected<std::uint64_t, error> number_member(const json& line, const char* name,
+                                                 std::uint64_t min, std::uint64_t max) {
+  const auto& v = line.at(name);
+  if (!v.is_number_unsigned() || v.get<std::uint64_t>() < min || v.get<std::uint64_t>() > max)
+    return refuse_line(std::string(name) + " is not a whole number from " + std::to_string(min) +
+                       " to " + std::to_string(max));
+  return v.get<std::uint64_t>();
+}
+
+tl::expected<void, error> check_members(const json& line) {
+  for (const auto& [key, value] : line.items())
+    if (key != "id" && key != "cmd" && key != "timeout_ms" && key != "client" && key != "seq")
+      return refuse_line("unknown member \"" + key + "\"", std::string(members_hint));
+  if (!line.contains("cmd")) return refuse_line("cmd is missing", std::string(members_hint));
+  if (line.contains("client") != line.contains("seq"))
+    return refuse_line("client and seq must be given together");
+  if (line.contains("client") &&
+      (!line.at("client").is_string() || line.at("client").get_ref<const std::string&>().empty()))
+    return refuse_line("client must be a non-empty string");
+  return {};
+}
+
+bool starts_json(std::string_view line) {
+  const auto first = line.find_first_not_of(" \t\r");
+  return first != std::string_view::npos && line[first] == '{';
+}
+
+/// What stands in a line, which is a valid JSON object, behind the name of its member "id": the
+/// text of a number as it came, 1.10 or one beyond 64 bits, which reading would change.
+std::string_view written_id(std::string_view line) {
+  constexpr const char* blanks = " \t\r";
+  std::string_view out;
+  int depth = 0;
+  for (std::size_t at = 0; at < line.size(); ++at) {
+    if (line[at] == '{' || line[at] == '[') ++depth;
+    if (line[at] == '}' || line[at] == ']') --depth;
+    if (line[at] != '"') continue;
+    const auto begin = at++;
+    for (; line[at] != '"'; ++at)
+      if (line[at] == '\\') ++at;
+    const auto colon = line.find_first_not_of(blanks, at + 1);
+    if (depth != 1 || line[colon] != ':' || line.substr(begin, at - begin) != "\"id") continue;
+    const auto value = line.find_first_not_of(blanks, colon + 1);
+    out = line.substr(value, line.find_first_of(" \t\r,}", value) - value);
+  }
+  return out;
+}
+
+/// The id of a line, "null" where it has none: a JSON line's answer always has one.
+std::string id_of(const json& parsed, std::string_view line) {
+  const auto at = parsed.find("id");
+  if (at == parsed.end()) return "null";
+  const auto written = at->is_number() ? written_id(line) : std::string_view{};
+  return written.empty() ? at->dump(-1, ' ', false, json::error_handler_t::replace)
+                         : std::string(written);
+}
+
+bool writes_key(const std::vector<std::string>& words) {
+  if (words.empty() || words[0] != "kv") return false;
+  const auto inv = parse_command(words);
+  return inv &&
+         (inv->spec->verb == "put" || inv->spec->verb == "cas" || inv->spec->verb == "delete");
+}
+
+}  // namespace
+
+jsonl_session::jsonl_session(port& p, jsonl_options options, emit_fn emit)
+    : port_(p), options_(options), emit_(std::move(emit)) {}
+
+jsonl_session::~jsonl_session() = default;
+
+void jsonl_session::feed(std::string_view bytes, task_clock now) {
+  now_ = now;
+  input_.append(bytes);
+  take_lines(now);
+}
+
+void jsonl_session::take_lines(task_clock now) {
+  std::size_t begin = 0;
+  while (wants_input()) {
+    const auto end = input_.find('\n', begin);
+    if (end == std::string::npos) break;
+    if (!std::exchange(skipping_, false))
+      take_line(std::string_view(input_).substr(begin, end - begin), now);
+    begin = end + 1;
+  }
+  input_.erase(0, begin);
+  const bool line_open = input_.find('\n') == std::string::npos;
+  if (line_open && input_.size() > options_.line_max_bytes) take_overlong(now);
+}
+
+void jsonl_session::take_overlong(task_clock now) {
+  auto e = make_error(errc::too_large, "the line has more than " +
+                                           std::to_string(options_.line_max_bytes) + " bytes");
+  const bool json_line = starts_json(input_);
+  input_.clear();
+  if (std::exchange(skipping_, true)) return;
+  if (json_line)
+    refuse(e, "null");
+  else
+    add_plain(tl::unexpected(std::move(e)), now);
+}
+
+void jsonl_session::end_of_input(task_clock now) {
+  now_ = now;
+  ended_ = true;
+  take_lines(now);
+  if (!wants_input()) return;  // what is left waits for room; see turn()
+  if (!skipping_ && !is_rest_of_line_end(input_)) take_line(std::exchange(input_, {}), now);
+  input_.clear();
+}
+
+void jsonl_session::take_line(std::string_view raw, task_clock now) {
+  const auto typed = typed_line(raw);
+  if (!typed) return add_plain(tl::unexpected(typed.error()), now);
+  const auto line = *typed;
+  if (!starts_json(line)) return add_plain(split_words(line), now);
+  const auto parsed =
+      nests_too_deeply(line) ? json(json::value_t::discarded) : json::parse(line, nullptr, false);
+  if (parsed.is_discarded() && !is_utf8(line))
+    return refuse(make_error(errc::invalid_argument, "the line is not UTF-8", "save it as UTF-8"),
+                  "null");
+  if (parsed.is_discarded())
+    return refuse(make_error(errc::invalid_argument, "the line is not a JSON object",
+                             std::string(members_hint)),
+                  "null");
+  line_spec spec;
+  spec.id = id_of(parsed, line);
+  if (auto ok = check_members(parsed); !ok) return refuse(ok.error(), spec.id);
+  auto words = words_of(parsed.at("cmd"));
+  if (!words) return refuse(words.error(), spec.id);
+  spec.words = std::move(*words);
+  if (parsed.contains("timeout_ms")) {
+    const auto n = number_member(parsed, "timeout_ms", 0, 86'400'000);
+    if (!n) return refuse(n.error(), spec.id);
+    spec.timeout_ms = static_cast<std::uint32_t>(std::max<std::uint64_t>(*n, 1));
+  }
+  if (parsed.contains("seq")) {
+    const auto n = number_member(parsed, "seq", 1, UINT64_MAX);
+    if (!n) return refuse(n.error(), spec.id);
+    spec.op = {parsed.at("client").get<std::string>(), *n};
+  }
+  start(std::move(spec), now);
+}
+
+/// One line after the other, except that writes of keys do not wait for such writes.
+bool jsonl_session::is_next_due() const {
+  if (plain_.empty()) return false;
+  if (plain_running_ == 0) return true;
+  return plain_.front().writes_key && all_write_keys_ && !careful_ &&
+         plain_running_ < options_.ahead_max;
+}
+
+void jsonl_session::start_next_plain(task_clock now) {
+  while (is_next_due()) {
+    auto next = std::move(plain_.front());
+    plain_.pop_front();
+    if (!next.words) {
+      refuse(next.words.error(), {});
+      continue;
+    }
+    if (plain_running_ == 0) {
+      all_write_keys_ = next.writes_key;
+      careful_ = false;
+    }
+    line_spec spec;
+    spec.words = std::move(*next.words);
+    start(std::move(spec), now);
+  }
+}
+
+void jsonl_session::start(line_spec spec, task_clock now) {
+  auto inv = parse_command(spec.words);
+  if (!inv) return refuse(inv.error(), spec.id);
+  const auto act = inv->spec->act;
+  const bool endless = act == action::watch || repl::follows_events(*inv) ||
+                       (act == action::follow && inv->has("--follow"));
+  if (endless || act == action::console || act == action::timing || act == action::source ||
+      act == action::quit)
+    return refuse(
+        make_error(errc::unsupported, inv->spec->name() +
+                                          (endless ? " gives more than one answer and is" : " is") +
+                                          " for the shell only"),
+        spec.id);
+  if (spec.timeout_ms && inv->has("--timeout"))
+    return refuse(make_error(errc::invalid_argument, "give timeout_ms or --timeout, not both"),
+                  spec.id);
+  // A line's own timeout also bounds commands that would wait longer by default.
+  if (spec.timeout_ms) inv->flags["--timeout"] = {std::to_string(*spec.timeout_ms) + "ms"};
+  if (spec.id.empty()) ++plain_running_;
+  running_.push_back({spec.id, *inv, task(*inv, spec.op, options_.timeout_ms, asker::program)});
+  const auto at = std::prev(running_.end());
+  if (repl::names_a_node(*inv))
+    return number_nodes(at, std::move(spec.op), repl::names_from::this_node);
+  step(at, at->work.start(now));
+}
+
+/// The command begins when numbers have taken the place of the names of its nodes.
+void jsonl_session::number_nodes(std::list<running>::iterator at, operation_id op,
+                                 repl::names_from whom) {
+  const auto own_ms = parse_duration_ms(at->inv.value("--timeout").value_or(""));
+  const auto patience_ms =
+      std::clamp<std::uint64_t>(own_ms.value_or(options_.timeout_ms), 1, options_.timeout_ms);
+  const auto question = repl::ask_for_names(static_cast<std::uint32_t>(patience_ms), whom);
+  port_.submit(question, [this, at, op = std::move(op), whom](const reply& answer) {
+    const auto known = result_of(answer);
+    if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
+      return number_nodes(at, op, repl::names_from::leader);
+    if (!known.ok()) return finish(at, result_of(known.failure));
+    if (const auto ok = repl::put_numbers(repl::node_names(known), at->inv); !ok)
+      return finish(at, result_of(ok.error()));
+    at->work = task(at->inv, op, options_.timeout_ms, asker::program);
+    step(at, at->work.start(now_));
+  });
+}
+
+void jsonl_session::step(std::list<running>::iterator at, task::step s) {
+  switch (s.what) {
+    case task::step::kind::send:
+      if (s.wait_ms != 0) at->timer_ms = now_.mono_ms + s.wait_ms;
+      for (auto& r : s.send) {
+        r.in_order = at->id.empty() && all_write_keys_;
+        port_.submit(r, [this, at, which = at->sent++](const reply& answer) {
+          step(at, at->work.on_reply(answer, now_, which));
+        });
+      }
+      return;
+    case task::step::kind::ask:  // a program means what it says
+      return step(at, at->work.on_choice(true, now_));
+    case task::step::kind::wait:
+      at->timer_ms = now_.mono_ms + s.wait_ms;
+      return;
+    case task::step::kind::finish:
+      return finish(at, *s.result);
+  }
+}
+
+void jsonl_session::finish(std::list<running>::iterator at, const command_result& r) {
+  if (first_failure_ == 0) first_failure_ = repl::exit_code_of(r);
+  auto text = render_json(r, &at->inv, at->id);
+  if (at->id.empty()) {
+    careful_ = careful_ || outcome_of(r.failure.code) == outcome::info;
+    at->answer = std::move(text);
+    return answer_plain_in_order();
+  }
+  emit_(text);
+  running_.erase(at);
+}
+
+void jsonl_session::answer_plain_in_order() {
+  for (auto at = running_.begin(); at != running_.end();) {
+    const auto current = at++;
+    if (!current->id.empty()) continue;
+    if (!current->answer) return;
+    emit_(*current->answer);
+    --plain_running_;
+    running_.erase(current);
+  }
+}
+
+void jsonl_session::turn(task_clock now) {
+  now_ = now;
+  for (auto at = running_.begin(); at != running_.end();) {
+    const auto current = at++;  // a finished task erases itself
+    if (!current->timer_ms || *current->timer_ms > now.mono_ms) continue;
+    current->timer_ms.reset();
+    step(current, current->work.on_timer(now));
+  }
+  start_next_plain(now);
+  if (ended_)
+    end_of_input(now);
+  else if (wants_input())
+    take_lines(now);
+}
+
+void jsonl_session::refuse(const error& e, std::string_view id) {
+  if (first_failure_ == 0) first_failure_ = ctl_exit_code(e.code);
+  emit_(render_json(result_of(e), nullptr, id));
+}
+
+/// A plain line that cannot be run keeps its place in the order of answers, too.
+void jsonl_session::add_plain(tl::expected<std::vector<std::string>, error> words, task_clock now) {
+  const bool writes = words && writes_key(*words);
+  plain_.push_back({std::move(words), writes});
+  start_next_plain(now);
+}
+
+bool jsonl_session::wants_input() const noexcept {
+  return running_.size() + plain_.size() < options_.open_max;
+}
+
+bool jsonl_session::finished() const noexcept {
+  return ended_ && running_.empty() && plain_.empty() && input_.empty();
+}
+
+int jsonl_session::wait_ms(std::uint64_t now_ms) const {
+  int out = -1;
+  for (const auto& r : running_) {
+    if (!r.timer_ms) continue;
+    const int left = *r.timer_ms > now_ms ? static_cast<int>(*r.timer_ms - now_ms) : 0;
+    out = out < 0 ? left : std::min(out, left);
+  }
+  return out;
+}
+
+}  // namespace blixard::shell

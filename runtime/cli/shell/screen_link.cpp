@@ -1,0 +1,121 @@
+#include "runtime/cli/shell/screen_link.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <utility>
+
+#include "messages/domain/vm_screen.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/build_helpers.hpp"
+
+namespace blixard::shell {
+namespace {
+
+constexpr std::uint32_t screen_news_ms = 3000;    // that one question waits for news
+constexpr std::uint32_t screen_answer_ms = 8000;  // that it may take in all
+constexpr std::uint64_t screen_again_ms = 200;    // after a setback
+/// In one request: hundreds of keys. All viewers of a node together stay below one whole piece.
+constexpr std::size_t screen_input_bytes = 2 * limits::KiB;
+
+bool may_pass(errc code) {
+  return code == errc::timeout || code == errc::connection_lost || code == errc::unavailable ||
+         code == errc::overloaded || code == errc::no_leader || code == errc::not_leader ||
+         code == errc::leadership_lost;
+}
+
+}  // namespace
+
+screen_link::screen_link(repl::port& p, pb::ScreenCall vm) : port_(p), vm_(std::move(vm)) {
+  vm_.set_id(random_bits() | 1U);
+}
+
+screen_link::~screen_link() {
+  for (const auto id : {reading_.asked, writing_.asked})
+    if (id) port_.cancel(*id);
+}
+
+std::string screen_link::take_output() { return std::exchange(output_, {}); }
+
+bool screen_link::takes_input() const noexcept { return input_.size() < screen_piece_bytes; }
+
+std::uint64_t screen_link::due_ms(std::uint64_t now_ms) const noexcept {
+  std::uint64_t out = UINT64_MAX;
+  for (const auto at : {reading_.not_before_ms, writing_.not_before_ms})
+    if (at > now_ms) out = std::min(out, at);
+  return out;
+}
+
+void screen_link::go_on(std::uint64_t now_ms, bool has_room) {
+  if (is_due(reading_, now_ms) && has_room && output_.empty()) {
+    auto call = vm_;
+    call.set_step(was_opened_ ? pb::ScreenCall::READ : pb::ScreenCall::OPEN);
+    call.set_offset(reading_.offset);
+    call.set_wait_ms(screen_news_ms);
+    ask(reading_, call);
+  }
+  if (is_due(writing_, now_ms) && was_opened_ && has_input()) {
+    auto call = vm_;
+    call.set_step(pb::ScreenCall::WRITE);
+    call.set_offset(writing_.offset);
+    call.set_data(input_.substr(0, screen_input_bytes));
+    ask(writing_, call);
+  }
+}
+
+bool screen_link::is_due(lane& l, std::uint64_t now_ms) {
+  if (auto why = std::exchange(l.setback, std::nullopt)) {
+    l.failing_since_ms = l.failing_since_ms.value_or(now_ms);
+    l.not_before_ms = now_ms + screen_again_ms;
+    if (now_ms - *l.failing_since_ms >= patience_ms && !end_) end_ = std::move(why);
+  }
+  return !end_ && !l.asked && now_ms >= l.not_before_ms;
+}
+
+repl::request screen_link::last_words() const {
+  auto call = vm_;
+  call.set_step(pb::ScreenCall::CLOSE);
+  return make(call, reading_.by_leader);
+}
+
+repl::request screen_link::make(const pb::ScreenCall& call, bool by_leader) const {
+  pb::Query q;
+  *q.mutable_screen() = call;
+  q.set_stale(!by_leader);
+  repl::request_context c;
+  c.timeout_ms = screen_answer_ms;
+  return repl::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q, c);
+}
+
+void screen_link::ask(lane& l, const pb::ScreenCall& call) {
+  l.asked = port_.submit(make(call, l.by_leader), [this, &l](const repl::reply& r) {
+    l.asked.reset();
+    if (!end_) take(l, repl::result_of(r));
+  });
+}
+
+void screen_link::take(lane& l, const repl::command_result& r) {
+  if (auto why = repl::screen_failure_of(r); why.code != errc::ok) {
+    const bool is_nowhere = why.code == errc::not_found || why.code == errc::invalid_state;
+    if (is_nowhere && !std::exchange(l.by_leader, true)) return;  // asks it at once
+    // Who opens a viewer hears at once what is in the way.
+    (was_opened_ && may_pass(why.code) ? l.setback : end_) = std::move(why);
+    return;
+  }
+  const auto& piece = r.answer->screen();
+  if (&l == &reading_) {
+    was_opened_ = true;
+    output_ += piece.data();
+    l.offset += piece.data().size();
+  } else if (piece.bytes() > l.offset) {
+    input_.erase(0, piece.bytes() - l.offset);
+    l.offset = piece.bytes();
+  } else {
+    l.setback = make_error(errc::timeout, "the VM's QEMU takes no input");
+    return;
+  }
+  l.failing_since_ms.reset();
+}
+
+}  // namespace blixard::shell

@@ -1,0 +1,425 @@
+#include "runtime/cli/shell/shell.hpp"
+
+#include <poll.h>
+#include <strings.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <sys/stat.h>
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <cerrno>
+#include <chrono>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+
+#include "messages/limits.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/cli/commands/cluster/top.hpp"
+#include "runtime/cli/commands/vm/guest_output.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/complete.hpp"
+#include "runtime/cli/core/ctl_exit.hpp"
+#include "runtime/cli/core/format.hpp"
+#include "runtime/cli/core/task.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/cli/shell/console.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/script_lines.hpp"
+#include "runtime/cli/shell/terminal.hpp"
+
+namespace blixard::shell {
+namespace {
+
+namespace build = repl::build;
+using repl::action;
+using repl::any_width;
+using repl::command_result;
+using repl::common_prefix;
+using repl::complete_line;
+using repl::completes;
+using repl::completion;
+using repl::ctl_exit_code;
+using repl::escape_word;
+using repl::first_rows;
+using repl::for_terminal;
+using repl::invocation;
+using repl::parse_command;
+using repl::port;
+using repl::printable;
+using repl::prompt_of;
+using repl::render_failure;
+using repl::render_json;
+using repl::render_text;
+using repl::result_of;
+using repl::split_words;
+using repl::task;
+
+constexpr std::uint32_t prompt_ms = 300;    // a prompt never waits longer for the node
+constexpr std::uint32_t complete_ms = 500;  // nor does Tab
+constexpr int source_depth_max = 8;
+
+/// What a line did to the session.
+struct line_end {
+  int code = 0;        // exit code that a script would stop with
+  bool leave = false;  // quit
+};
+
+/// More is no command: somebody has given a disk for a file of commands.
+constexpr std::size_t line_max_bytes = 16 * limits::MiB;
+
+/// As std::getline, but of a line that is too long only a little more than it may have.
+bool next_line(std::istream& in, std::string& line) {
+  line.clear();
+  char c = 0;
+  while (line.size() <= line_max_bytes && in.get(c) && c != '\n') line += c;
+  return in.good() || !line.empty();
+}
+
+/// Somebody has pasted a secret (runtime/net/tls/token.hpp), or a good part of one.
+bool has_a_word(std::string_view line) {
+  constexpr std::size_t long_run = 20;  // no name begins like that and goes on for so long
+  const auto is_digit = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
+  for (; line.size() >= long_run; line.remove_prefix(1))
+    if (::strncasecmp(line.data(), "blx1", 4) == 0 &&
+        std::ranges::all_of(line.substr(0, long_run), is_digit))
+      return true;
+  return false;
+}
+
+/// Lines of a descriptor that is not a terminal.
+class script_reader {
+ public:
+  script_reader(int fd, int stop_fd) : fd_(fd), stop_fd_(stop_fd) {}
+
+  /// The next line without its end; the last one needs none. Nothing where it was told to stop.
+  std::optional<std::string> next() {
+    while (true) {
+      if (const auto end = text_.find('\n'); end != std::string::npos) {
+        auto line = text_.substr(0, end);
+        text_.erase(0, end + 1);
+        return line;
+      }
+      if (text_.size() <= line_max_bytes && read_more()) continue;
+      if (stopped_ || is_rest_of_line_end(text_)) return std::nullopt;
+      return std::exchange(text_, {});
+    }
+  }
+
+ private:
+  bool read_more() {
+    std::array<char, 4096> bytes;
+    while (true) {
+      std::array<pollfd, 2> fds{pollfd{fd_, POLLIN, 0}, pollfd{stop_fd_, POLLIN, 0}};
+      if (::poll(fds.data(), fds.size(), -1) < 0 && errno == EINTR) continue;
+      stopped_ = fds[1].revents != 0;
+      if (stopped_) return false;
+      const auto n = ::read(fd_, bytes.data(), bytes.size());
+      if (n < 0 && errno == EINTR) continue;
+      if (n <= 0) return false;
+      text_.append(bytes.data(), static_cast<std::size_t>(n));
+      return true;
+    }
+  }
+
+  int fd_;
+  int stop_fd_;
+  bool stopped_ = false;
+  std::string text_;
+};
+
+/// Files and folders whose path begins with `typed`, folders with a slash at the end, sorted.
+std::vector<std::string> files_like(const std::string& typed) {
+  namespace fs = std::filesystem;
+  const auto home = typed.starts_with("~/") ? home_directory() : std::string{};
+  const auto prefix = home.empty() ? typed : home + typed.substr(1);
+  const auto slash = prefix.rfind('/');
+  const auto folder = slash == std::string::npos ? std::string{} : prefix.substr(0, slash + 1);
+  std::vector<std::string> out;
+  std::error_code ignored;
+  for (fs::directory_iterator at(folder.empty() ? "." : folder, ignored), end; at != end;
+       at.increment(ignored)) {
+    const auto name = at->path().filename().string();
+    auto path = folder + name;
+    const bool hidden = name.starts_with('.') && prefix == folder;
+    if (hidden || !path.starts_with(prefix)) continue;
+    if (at->is_directory(ignored)) path += '/';
+    out.push_back(home.empty() ? std::move(path) : "~" + path.substr(home.size()));
+  }
+  std::ranges::sort(out);
+  return out;
+}
+
+class shell {
+ public:
+  shell(port& p, const shell_options& options)
+      : port_(p),
+        options_(options),
+        out_is_terminal_(::isatty(fileno(options.out)) == 1),
+        colour_(::isatty(fileno(options.err)) == 1 && std::getenv("NO_COLOR") == nullptr) {}
+
+  int run_script() {
+    json_only_ = options_.script_answers_json;
+    script_reader reader(fileno(options_.in), options_.stop_fd);
+    for (line_ = 1; const auto line = reader.next(); ++line_) {
+      const auto end = run_line(*line);
+      if (end.code != 0 && !json_only_)
+        std::fprintf(options_.err, "note: in line %d of the input\n", line_);
+      if (end.code != 0 || end.leave) return end.code;
+    }
+    return 0;
+  }
+
+  int run_interactive() {
+    terminal_options t{options_.in, options_.out, options_.err, options_.history_file,
+                       options_.stop_fd};
+    if (t.history_file.empty()) t.history_file = default_history_file();
+    terminal term(std::move(t), [this](const std::string& text) { return complete(text); });
+    terminal_ = &term;
+    while (true) {
+      const auto line = term.read_line(prompt());
+      if (!line) {
+        std::fputs("\n", options_.out);
+        break;
+      }
+      if (!has_a_word(*line)) term.remember(*line);
+      if (run_line(*line).leave) break;
+    }
+    terminal_ = nullptr;
+    return 0;
+  }
+
+ private:
+  std::string prompt() {
+    const auto status = ask_once(port_, build::local_status(prompt_ms));
+    if (ctl_exit_code(status.failure.code) == ctl_exit_code(errc::permission_denied))
+      return name_.value_or("") + "blixard (no rights)> ";
+    if (!status.ok()) return "blixard (no node)> ";
+    if (!name_) {
+      const auto who = ask_once(port_, build::local_whoami(prompt_ms));
+      if (who.answer) name_ = repl::prompt_name_of(who);
+    }
+    return name_.value_or("") + prompt_of(status);
+  }
+
+  /// The names that live elsewhere and begin with what was typed.
+  std::vector<std::string> live_names(const completion& wanted) {
+    if (wanted.live == completes::nothing) return {};
+    if (wanted.live == completes::file) return files_like(wanted.word);
+    auto names = ask_names(port_, wanted, complete_ms);
+    std::erase_if(names, [&](const auto& name) { return !name.starts_with(wanted.word); });
+    std::ranges::sort(names, natural_less);
+    return names;
+  }
+
+  terminal::suggestion complete(const std::string& text) {
+    auto found = complete_line(text);
+    for (auto& name : live_names(found))
+      if (printable(name) == name) found.candidates.push_back(std::move(name));
+    terminal::suggestion out;
+    const auto common = common_prefix(found.candidates);
+    if (common.size() > found.word.size())
+      out.insert = escape_word(common.substr(found.word.size()));
+    if (found.candidates.size() == 1 && !common.ends_with('/'))
+      out.insert += " ";  // the word is whole; a folder's name or the key of a group may go on
+    else if (out.insert.empty())
+      out.list = std::move(found.candidates);
+    return out;
+  }
+
+  line_end complain(const error& e) { return complain(result_of(e), nullptr); }
+
+  line_end complain(const command_result& r, const invocation* inv) {
+    if (json_only_) return show(r, inv == nullptr ? invocation{} : *inv, true);
+    std::fflush(options_.out);
+    auto text = render_failure(r, inv);
+    if (colour_) text = "\x1b[31merror:\x1b[0m" + text.substr(std::strlen("error:"));
+    std::fputs(text.c_str(), options_.err);
+    std::fflush(options_.err);
+    return {ctl_exit_code(r.failure.code), false};
+  }
+
+  line_end run_line(const std::string& line) {
+    // Keys and values may be any bytes; a text in another encoding is sooner a mistake.
+    if (terminal_ == nullptr && !is_utf8(line) && !std::exchange(told_of_bytes_, true))
+      tell("input that is not UTF-8 is read as raw bytes; save text as UTF-8");
+    const auto words =
+        typed_line(line).and_then([](std::string_view typed) { return split_words(typed); });
+    if (!words) return complain(words.error());
+    if (words->empty()) return {};
+    auto inv = parse_command(*words);
+    if (!inv) return complain(inv.error());
+    switch (inv->spec->act) {
+      case action::quit:
+        return {0, true};
+      case action::timing:
+        timing_ = inv->arg(0) == "on";
+        return {};
+      case action::source:
+        return run_file(expand_home(inv->args[0], home_directory()));
+      case action::console:
+        return run_console_here(*inv);
+      case action::request:
+      case action::several:
+      case action::wait_vm:
+      case action::follow:
+      case action::help:
+      case action::watch:
+        return run_command(std::move(*inv));
+    }
+    return {};
+  }
+
+  line_end run_file(const std::string& path) {
+    if (depth_ == source_depth_max)
+      return complain(make_error(errc::invalid_argument, path + " is sourced too deeply",
+                                 "does a file source itself?"));
+    std::ifstream in(path);
+    in.peek();  // a folder can be opened, but not read
+    if (!in) return complain(make_error(errc::not_found, path + ": " + system_text()));
+    ++depth_;
+    line_end end;
+    std::string line;
+    for (int number = 1; end.code == 0 && !end.leave && next_line(in, line); ++number) {
+      end = line.size() > line_max_bytes
+                ? complain(make_error(errc::too_large, path + " has a line of more than 16 MiB",
+                                      "is it a file of commands?"))
+                : run_line(line);
+      if (end.code != 0) std::fprintf(options_.err, "note: in %s, line %d\n", path.c_str(), number);
+    }
+    --depth_;
+    return end;
+  }
+
+  void tell(const std::string& note) {
+    if (json_only_) return;
+    std::fflush(options_.out);
+    std::fputs(for_terminal("note: " + note + "\n").c_str(), options_.err);
+    std::fflush(options_.err);
+  }
+
+  bool is_wanted(const std::string& question) {
+    const auto answer = terminal_->read_line(question + " [y/N] ");
+    return answer && is_yes(*answer);
+  }
+
+  line_end run_console_here(const invocation& inv) {
+    if (terminal_ == nullptr)  // its lines are commands, not what is typed there
+      return complain(make_error(errc::unsupported, "vm console needs a terminal here",
+                                 "blixard ctl vm console takes a script's input"));
+    const auto end = run_console(port_, inv,
+                                 {.in = terminal_->input_fd(),
+                                  .out = fileno(options_.out),
+                                  .err = options_.err,
+                                  .stop_fd = options_.stop_fd,
+                                  .in_own_process = options_.stop_fd < 0});
+    return end.ok() ? line_end{} : complain(end, &inv);
+  }
+
+  line_end run_command(invocation inv) {
+    const auto begin = std::chrono::steady_clock::now();
+    inv = repl::as_run_for({.json = json_only_, .terminal = out_is_terminal_}, std::move(inv));
+    if (const auto ok = number_nodes(port_, inv); !ok) return complain(ok.error());
+    const bool watch = inv.spec->act == action::watch;
+    task t(std::move(inv), {}, options_.timeout_ms);
+    const bool endless = t.endless();
+    auto shown = t.shown();  // the task moves into the driver
+    const bool json = json_only_ || shown.value("-o") == "json";
+    driver_hooks hooks;
+    hooks.stop_fd = options_.stop_fd;
+    hooks.partial = [&](const command_result& r) {
+      fit_screen_ = watch && out_is_terminal_ && !json_only_;
+      if (fit_screen_) std::fputs("\x1b[H\x1b[2J", options_.out);
+      show(r, shown, json);
+      fit_screen_ = false;
+    };
+    hooks.note = [&](const std::string& text) { tell(shown.names().in(text)); };
+    if (terminal_ != nullptr) {
+      if (::isatty(STDERR_FILENO) == 1) hooks.progress = show_progress;
+      hooks.confirm = [this](const std::string& question) { return is_wanted(question); };
+      hooks.interrupt_fd = terminal_->input_fd();
+      hooks.interrupted = [this] { return terminal_->interrupted(); };
+    }
+    const auto end = run_task(port_, std::move(t), hooks);
+    if (!json) name_nodes(port_, end, shown);
+    line_end out;
+    if (!endless || end.failure.code != errc::cancelled) out = show(end, shown, json);
+    if (timing_) {
+      const std::chrono::nanoseconds took = std::chrono::steady_clock::now() - begin;
+      const auto ns = static_cast<std::uint64_t>(took.count());
+      std::fprintf(options_.err, "time: %s\n", format_duration_ns(ns).c_str());
+    }
+    return out;
+  }
+
+  [[nodiscard]] winsize screen_size() const {
+    winsize screen{};
+    return ::ioctl(fileno(options_.out), TIOCGWINSZ, &screen) == 0 ? screen : winsize{};
+  }
+  [[nodiscard]] std::size_t screen_columns() const {
+    return out_is_terminal_ ? std::max<std::size_t>(80, screen_size().ws_col) : any_width;
+  }
+
+  void print(const std::string& text) {
+    auto shown = out_is_terminal_ ? for_terminal(text) : text;
+    const auto screen = screen_size();  // what is watched begins at the top, and stays on it
+    if (fit_screen_ && screen.ws_row > 2 && screen.ws_col > 0)
+      shown = first_rows(shown, screen.ws_row, screen.ws_col);
+    std::fwrite(shown.data(), 1, shown.size(), options_.out);
+  }
+
+  line_end show(const command_result& r, const invocation& inv, bool json) {
+    if (json) {
+      auto text = render_json(r, &inv);
+      if (json_only_ && !r.ok()) text.insert(text.size() - 1, ",\"line\":" + std::to_string(line_));
+      std::fprintf(options_.out, "%s\n", text.c_str());
+    } else {
+      print(render_text(r, inv, screen_columns()));
+      if (!r.ok()) return complain(r, &inv);
+    }
+    std::fflush(options_.out);
+    if (!json) std::fputs(repl::for_terminal(repl::errors_of_guest(r)).c_str(), options_.err);
+    std::fflush(options_.err);
+    return {repl::exit_code_of(r), false};
+  }
+
+  port& port_;
+  const shell_options& options_;
+  bool out_is_terminal_;
+  bool colour_;
+  bool json_only_ = false;
+  bool fit_screen_ = false;
+  bool timing_ = false;
+  bool told_of_bytes_ = false;
+  int line_ = 0;  // of a script
+  int depth_ = 0;
+  std::optional<std::string> name_;  // before the prompt; nothing: no node has said it yet
+  terminal* terminal_ = nullptr;     // with a terminal
+};
+
+}  // namespace
+
+std::string default_history_file() {
+  if (auto file = path_variable("BLIXARD_HISTORY"); !file.empty()) return file;
+  if (const auto state = path_variable("XDG_STATE_HOME"); !state.empty()) {
+    ::mkdir((state + "/blixard").c_str(), 0700);
+    return state + "/blixard/history";
+  }
+  return expand_home("~/.blixard_history", home_directory());
+}
+
+int run_shell(port& p, const shell_options& options) {
+  shell s(p, options);
+  const bool person = ::isatty(fileno(options.in)) == 1 && ::isatty(fileno(options.out)) == 1;
+  return person ? s.run_interactive() : s.run_script();
+}
+
+}  // namespace blixard::shell

@@ -1,0 +1,230 @@
+#include "runtime/cli/shell/viewer.hpp"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <cstdlib>
+#include <future>
+#include <list>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/home.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/cli/commands/vm/screen.hpp"
+#include "runtime/cli/core/text_table.hpp"
+#include "runtime/cli/shell/driver.hpp"
+#include "runtime/cli/shell/screen_link.hpp"
+
+namespace blixard::shell {
+namespace {
+
+constexpr std::size_t connections_max = 8;
+constexpr std::uint64_t look_at_viewer_ms = 200;
+
+/// A socket that only this user reaches; it goes with this.
+class private_socket {
+ public:
+  private_socket() = default;
+  ~private_socket() {
+    if (folder_.empty()) return;
+    ::unlink(path().c_str());
+    ::rmdir(folder_.c_str());
+  }
+  private_socket(const private_socket&) = delete;
+  private_socket& operator=(const private_socket&) = delete;
+
+  /// Not in $TMPDIR: the address of a socket has 107 bytes at most.
+  [[nodiscard]] tl::expected<void, error> listen() {
+    std::string pattern = "/tmp/blixard-screen-XXXXXX";
+    if (::mkdtemp(pattern.data()) == nullptr)
+      return tl::unexpected(system_error("cannot make a folder in /tmp"));
+    folder_ = pattern;
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    path().copy(address.sun_path, sizeof address.sun_path - 1);
+    fd_ = unique_fd{::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+    if (!fd_ || ::bind(fd_.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
+        ::listen(fd_.get(), connections_max) != 0)
+      return tl::unexpected(system_error("cannot listen at " + path()));
+    return {};
+  }
+  [[nodiscard]] std::string path() const { return folder_ + "/vnc"; }
+  [[nodiscard]] int fd() const noexcept { return fd_.get(); }
+
+ private:
+  std::string folder_;
+  unique_fd fd_;
+};
+
+/// One connection of a viewer, joined to a link of its own.
+class viewer_connection {
+ public:
+  viewer_connection(repl::port& p, const pb::ScreenCall& vm, unique_fd socket)
+      : socket_(std::move(socket)), link_(p, vm) {}
+
+  /// Moves what can be moved. False: it is over; what the viewer said last has gone to the VM.
+  [[nodiscard]] bool turn(std::uint64_t now_ms) {
+    unsent_ += link_.take_output();
+    pass_output();
+    pass_input();
+    link_.go_on(now_ms, unsent_.empty());
+    return !link_.end() && (socket_ || link_.has_input());
+  }
+  [[nodiscard]] pollfd awaited() const {
+    const int events = (link_.takes_input() ? POLLIN : 0) | (unsent_.empty() ? 0 : POLLOUT);
+    return {events == 0 ? -1 : socket_.get(), static_cast<short>(events), 0};
+  }
+  [[nodiscard]] const screen_link& link() const noexcept { return link_; }
+
+ private:
+  [[nodiscard]] static bool is_lost(ssize_t n) {
+    return n < 0 && errno != EAGAIN && errno != EINTR;
+  }
+  /// That the viewer has gone is seen behind what it has sent.
+  void pass_output() {
+    if (unsent_.empty()) return;
+    const auto n = ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
+    if (is_lost(n)) unsent_.clear();
+    if (n > 0) unsent_.erase(0, static_cast<std::size_t>(n));
+  }
+  void pass_input() {
+    if (!socket_ || !link_.takes_input()) return;
+    std::array<char, 4096> bytes{};
+    const auto n = ::recv(socket_.get(), bytes.data(), bytes.size(), 0);
+    if (n == 0 || is_lost(n)) socket_.reset();
+    if (n > 0) link_.add_input({bytes.data(), static_cast<std::size_t>(n)});
+  }
+
+  unique_fd socket_;  // none: the viewer has gone
+  screen_link link_;
+  std::string unsent_;
+};
+
+/// It takes the path of a socket as its argument. Empty: there is none, or no desktop for it.
+std::string viewer_program() {
+  if (auto chosen = path_variable("BLIXARD_VIEWER"); !chosen.empty()) return chosen;
+  if (path_variable("DISPLAY").empty()) return {};
+  const auto debians = find_program("xtigervncviewer");
+  return debians.empty() ? find_program("vncviewer") : debians;
+}
+
+class viewing {
+ public:
+  viewing(repl::port& p, pb::ScreenCall vm, int stop_fd, std::FILE* err)
+      : port_(p), vm_(std::move(vm)), stop_fd_(stop_fd), err_(err) {}
+
+  [[nodiscard]] tl::expected<void, error> run() {
+    if (auto ok = try_screen().and_then([this] { return socket_.listen(); }); !ok) return ok;
+    const auto program = viewer_program();
+    if (program.empty()) {
+      say("no VNC viewer can be started here (it takes a desktop, and Debian's tigervnc-viewer)");
+      say("the screen of " + vm_.name() + " is at " + socket_.path() + " until Ctrl-C");
+    } else {
+      viewer_ = std::async(std::launch::async, [this, program] {
+        program_options how;
+        how.limit = {};
+        how.goes_on = [this] { return !is_stopped_; };
+        return run_program({program, socket_.path()}, how);
+      });
+    }
+    while (!is_stopped_ && !(has_viewer_ended() && connections_.empty())) turn();
+    for (const auto& one : connections_) (void)ask_once(port_, one.link().last_words());
+    if (!viewer_.valid()) return {};
+    const auto end = viewer_.get();
+    if (is_stopped_ || end.exit_code == 0) return {};
+    return tl::unexpected(make_error(errc::invalid_state, program + " has failed: " + end.reason(),
+                                     "BLIXARD_VIEWER names another viewer; the page needs none"));
+  }
+
+ private:
+  void say(const std::string& what) const {
+    std::fputs((repl::for_terminal("note: " + what) + "\n").c_str(), err_);
+    std::fflush(err_);
+  }
+
+  /// A viewer could not tell why it is refused.
+  [[nodiscard]] tl::expected<void, error> try_screen() {
+    screen_link link{port_, vm_};
+    while (!link.was_opened() && !is_stopped_) {
+      link.go_on(system_clock().mono_ms, true);
+      if (link.end()) return tl::unexpected(*link.end());
+      wait({}, look_at_viewer_ms);
+    }
+    (void)ask_once(port_, link.last_words());
+    return {};
+  }
+
+  [[nodiscard]] bool has_viewer_ended() const {
+    return viewer_.valid() &&
+           viewer_.wait_for(std::chrono::seconds{0}) == std::future_status::ready;
+  }
+
+  void turn() {
+    if (unique_fd next{::accept4(socket_.fd(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)};
+        next && connections_.size() < connections_max)
+      connections_.emplace_back(port_, vm_, std::move(next));
+    const auto now_ms = system_clock().mono_ms;
+    std::vector<pollfd> awaited{{socket_.fd(), POLLIN, 0}};
+    auto wait_ms = look_at_viewer_ms;
+    for (auto one = connections_.begin(); one != connections_.end();) {
+      if (one->turn(now_ms)) {
+        awaited.push_back(one->awaited());
+        wait_ms = std::min(wait_ms, one->link().due_ms(now_ms) - now_ms);
+        ++one;
+        continue;
+      }
+      if (const auto& why = one->link().end()) say(why->message);
+      const auto last = one->link().last_words();
+      one = connections_.erase(one);
+      (void)ask_once(port_, last);
+      wait_ms = 0;  // others may have been answered meanwhile
+    }
+    wait(std::move(awaited), wait_ms);
+  }
+
+  void wait(std::vector<pollfd> awaited, std::uint64_t at_most_ms) {
+    awaited.push_back({port_.wait_fd(), POLLIN, 0});
+    awaited.push_back({stop_fd_, POLLIN, 0});
+    const int most = static_cast<int>(at_most_ms);
+    const int own = port_.wait_ms();
+    ::poll(awaited.data(), awaited.size(), own < 0 ? most : std::min(own, most));
+    if (awaited.back().revents != 0) is_stopped_ = true;
+    port_.process();
+  }
+
+  repl::port& port_;
+  const pb::ScreenCall vm_;
+  const int stop_fd_;
+  std::FILE* const err_;
+  private_socket socket_;
+  std::list<viewer_connection> connections_;
+  std::atomic<bool> is_stopped_{false};  // written by this thread, read by the viewer's
+  std::future<program_result> viewer_;   // none: there is no viewer of ours
+};
+
+}  // namespace
+
+bool wants_viewer(const repl::invocation& inv) {
+  return repl::is_vm_screen(*inv.spec) && inv.has("--open");
+}
+
+repl::command_result run_viewer(repl::port& p, const repl::invocation& inv, int stop_fd,
+                                std::FILE* err) {
+  const auto end = repl::screen_call_of(inv).and_then([&](const pb::ScreenCall& vm) {
+    return viewing{p, vm, stop_fd, err}.run();
+  });
+  return end ? repl::result_of_text({}) : repl::result_of(end.error());
+}
+
+}  // namespace blixard::shell

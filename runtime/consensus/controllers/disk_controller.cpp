@@ -1,0 +1,77 @@
+#include "runtime/consensus/controllers/disk_controller.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/rules/data/detached_replicas.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+constexpr std::uint64_t disk_retry_ns = 2'000'000'000;
+
+}  // namespace
+
+void disk_requests::look_at_nodes(const state::machine& m, std::uint64_t now_ns) {
+  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
+    if (state::is_healthy(*n.facts))
+      away_.erase(n.id);
+    else
+      away_.try_emplace(n.id, now_ns);
+  });
+}
+
+slice disk_requests::due_of(const state::machine& m, const pb::NamedDisk& disk,
+                            std::int64_t unix_ms, std::uint64_t now_ns) const {
+  const auto inventory = m.inventory();
+  const auto stays_away = [&](node_id node) {
+    const auto* n = inventory->find(node);
+    if (n == nullptr || n->facts->state() == pb::NODE_LEFT) return true;
+    const auto since = away_.find(node);
+    return since != away_.end() && now_ns - since->second >= patience_ns_;
+  };
+  const std::string tenant = tenant_of_disk(disk);
+  const auto vm = disk.waits_for().empty() ? nullptr : m.vm(tenant, disk.waits_for());
+  pb::Command c;
+  c.set_time_ms(unix_ms);
+  if (!disk.waits_for().empty() && !vm) {
+    c.mutable_disk_detach()->set_tenant(tenant);
+    c.mutable_disk_detach()->set_name(disk.disk().name());
+    return to_slice(c);
+  }
+  if (vm && state::is_due_to_join(*vm, disk)) {
+    c.mutable_disk_attach()->set_tenant(tenant);
+    c.mutable_disk_attach()->set_name(disk.disk().name());
+    c.mutable_disk_attach()->set_vm(disk.waits_for());
+    return to_slice(c);
+  }
+  const auto wanted = state::loose_copies_wanted(*inventory, disk, vm.get(), stays_away);
+  if (!wanted) return {};
+  *c.mutable_copy_place() = *wanted;
+  return to_slice(c);
+}
+
+std::vector<slice> disk_requests::due(const state::machine& m, std::int64_t unix_ms,
+                                      std::uint64_t now_ns) {
+  std::vector<slice> out;
+  if (m.inventory()->level == 0) return out;
+  look_at_nodes(m, now_ns);
+  std::erase_if(asked_,
+                [now_ns](const auto& asked) { return now_ns - asked.second >= disk_retry_ns; });
+  const auto disks = m.disks_after(last_, per_tick);
+  last_ = disks.size() < per_tick ? std::string{} : disks.back()->key();
+  for (const auto& disk : disks) {
+    if (asked_.contains(disk->key())) continue;
+    auto command = due_of(m, *disk, unix_ms, now_ns);
+    if (command.empty()) continue;
+    asked_[disk->key()] = now_ns;
+    out.push_back(std::move(command));
+  }
+  return out;
+}
+
+}  // namespace blixard::consensus

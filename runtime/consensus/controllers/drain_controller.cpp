@@ -1,0 +1,167 @@
+#include "runtime/consensus/controllers/drain_controller.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+using shared_vm = std::shared_ptr<const pb::Vm>;
+
+constexpr std::uint64_t ask_again_ns = 2'000'000'000;
+/// What has not come of a request by then was refused, as a rule. If it was only slow, the state
+/// refuses those that would be too many.
+constexpr std::uint64_t answered_ns = 300'000'000;
+/// What does not come up elsewhere holds up the others no longer.
+constexpr std::int64_t arrives_ms = 600'000;
+
+std::string group_of(const pb::Vm& vm) {
+  const auto& group = vm.spec().placement().anti_affinity_group();
+  return group.empty() ? std::string{} : state::group_name(vm.spec().tenant(), group);
+}
+
+bool has_arrived(const pb::Vm& vm) {
+  return !vm.has_arrival() &&
+         (vm.phase() == pb::PHASE_RUNNING || vm.desired() != pb::DESIRED_RUNNING);
+}
+
+/// Those that are to move for that node: its own, or those that it had.
+std::vector<shared_vm> subjects_of(const state::machine& m, const pb::Node& node) {
+  if (!node.returning()) return m.vms_on(node_id{node.id()});
+  std::vector<shared_vm> out;
+  for (const auto id : node.drained())
+    if (auto vm = m.vm(vm_id{id}); vm && vm->node() != node.id() && vm->node() != 0)
+      out.push_back(std::move(vm));
+  return out;
+}
+
+/// Where the VM is to go now. Neither `to` nor `anywhere`: it stays.
+pb::VmMove move_for(const state::inventory& in, const pb::Node& node, const pb::Vm& vm) {
+  pb::VmMove out;
+  out.set_tenant(vm.spec().tenant());
+  out.set_name(vm.spec().name());
+  out.set_else_cold(in.level >= state::live_moves_level);
+  if (in.level >= state::drains_level) out.set_for_node(node.id());
+  if (node.returning()) {
+    if (state::why_not_back(in, vm, node_id{node.id()}).code() == pb::Why::NOTHING)
+      out.set_to(node.id());
+  } else if (node.evacuating()) {
+    out.set_to(state::way_of_evacuation(in, vm).value());
+  } else {
+    out.set_anywhere(state::way_of_drain(in, vm).to != node_id{});
+  }
+  return out;
+}
+
+bool has_moves_to_make(const state::node_usage& n) {
+  if (n.facts->returning()) return n.facts->state() == pb::NODE_READY;
+  return (n.facts->draining() || n.facts->evacuating()) && n.vms != state::phase_counts{};
+}
+
+}  // namespace
+
+void drain_requests::forget_arrivals(const tick& t) {
+  std::erase_if(asked_, [&](const auto& asked) {
+    return t.now_ns - asked.second >= ask_again_ns && !planted(bug::drain_asks_once);
+  });
+  std::erase_if(departures_, [&](const auto& each) {
+    const auto& [id, left] = each;
+    const auto vm = t.m.vm(id);
+    if (!vm || std::cmp_greater_equal((t.now_ns - left.since_ns) / 1'000'000, arrives_ms))
+      return true;
+    if (left.from && vm->node() == left.from.value())
+      return vm->move_to() == 0 && !asked_.contains(id);
+    return has_arrived(*vm);
+  });
+}
+
+/// What another leader has begun counts as well.
+void drain_requests::recall(const tick& t, const pb::Node& node) {
+  for (const auto id : node.drained()) {
+    const auto vm = t.m.vm(vm_id{id});
+    if (!vm) continue;
+    const bool has_moved = (vm->node() == node.id()) == node.returning();
+    const bool starts = has_moved && !has_arrived(*vm) && vm->phase() != pb::PHASE_FAILED &&
+                        (vm->has_arrival() || t.unix_ms - vm->phase_ms() < arrives_ms);
+    const bool leaves = !has_moved && vm->move_to() != 0 && vm->phase() != pb::PHASE_FAILED;
+    if (starts || leaves)
+      departures_.try_emplace(
+          vm_id{id},
+          departure{node_id{node.id()}, node_id{leaves ? vm->node() : 0}, group_of(*vm), t.now_ns});
+  }
+}
+
+/// That have left, and do not run yet. One that has failed holds up only its own group.
+std::size_t drain_requests::on_their_way(const state::machine& m, node_id of) const {
+  return static_cast<std::size_t>(std::ranges::count_if(departures_, [&](const auto& each) {
+    const auto vm = m.vm(each.first);
+    const auto from = each.second.from;
+    return each.second.of == of && (!from || vm->node() != from.value()) &&
+           vm->phase() != pb::PHASE_FAILED;
+  }));
+}
+
+bool drain_requests::is_of_a_group_on_its_way(const pb::Vm& vm) const {
+  const auto group = group_of(vm);
+  return !group.empty() && std::ranges::any_of(departures_, [&](const auto& each) {
+    return each.second.group == group && each.first != vm_id{vm.id()};
+  });
+}
+
+void drain_requests::move_some(const tick& t, const pb::Node& node, std::vector<slice>& out) {
+  const auto inventory = t.m.inventory();
+  std::size_t under_way = on_their_way(t.m, node_id{node.id()});
+  std::vector<shared_vm> waiting;
+  for (auto& vm : subjects_of(t.m, node)) {
+    const auto asked = asked_.find(vm_id{vm->id()});
+    if (vm->move_to() != 0 || (asked != asked_.end() && t.now_ns - asked->second < answered_ns))
+      ++under_way;
+    else if (asked == asked_.end() && vm->desired() != pb::DESIRED_DELETED)
+      waiting.push_back(std::move(vm));
+  }
+  std::ranges::stable_sort(waiting, std::greater{},
+                           [](const auto& vm) { return vm->spec().priority(); });
+  std::size_t plans = 0;
+  for (const auto& vm : waiting) {
+    if (under_way >= state::moves_at_once(t.m.settings()) || plans == plans_per_tick) return;
+    if (is_of_a_group_on_its_way(*vm)) continue;
+    ++plans;
+    pb::Command c;
+    c.set_time_ms(t.unix_ms);
+    const auto& move = *c.mutable_vm_move() = move_for(*inventory, node, *vm);
+    const bool stays = move.to() == 0 && !move.anywhere();
+    // One that stays is not planned again in each tick, and no entry says so again and again.
+    asked_[vm_id{vm->id()}] = t.now_ns - (stays ? std::min(t.now_ns, answered_ns) : 0);
+    if (stays) continue;
+    // Its group loses nothing where it has failed already.
+    const bool was_down = vm->phase() == pb::PHASE_FAILED;
+    departures_[vm_id{vm->id()}] = {node_id{node.id()}, node_id{vm->node()},
+                                    was_down ? std::string{} : group_of(*vm), t.now_ns};
+    ++under_way;
+    out.push_back(to_slice(c));
+  }
+}
+
+std::vector<slice> drain_requests::due(const state::machine& m, std::int64_t unix_ms,
+                                       std::uint64_t now_ns) {
+  const tick t{m, unix_ms, now_ns};
+  forget_arrivals(t);
+  std::vector<std::shared_ptr<const pb::Node>> busy;
+  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
+    if (n.facts->has_drain() || n.facts->evacuating()) recall(t, *n.facts);
+    if (has_moves_to_make(n)) busy.push_back(n.facts);
+  });
+  std::vector<slice> out;
+  for (const auto& node : busy) move_some(t, *node, out);
+  return out;
+}
+
+}  // namespace blixard::consensus

@@ -1,0 +1,72 @@
+#include "runtime/consensus/controllers/place_command.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/cluster/simulated_nodes.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+constexpr int kept_candidates = 8;
+
+}  // namespace
+
+state::plan_options as_kept(std::span<const std::uint64_t> avoid,
+                            std::span<const std::uint64_t> homes, node_id resident) {
+  return {.avoid = avoid,
+          .homes = homes,
+          .resident = resident,
+          .leaves = {},
+          .listed_max = kept_candidates,
+          .rejected_max = 0};
+}
+
+pb::Decision kept(const pb::Decision& decision) {
+  pb::Decision out;
+  out.set_node(decision.node());
+  out.set_inventory_version(decision.inventory_version());
+  out.set_fitting(decision.fitting());
+  if (decision.node() == 0) return out;
+  for (int i = 0; i < std::min(kept_candidates, decision.candidates_size()); ++i)
+    *out.add_candidates() = decision.candidates(i);
+  return out;
+}
+
+std::optional<pb::Command> place_command(const state::inventory& in, const place_vm& wanted,
+                                         const pb::Decision& decision) {
+  const auto& vm = *wanted.vm;
+  if (decision.node() == 0) {
+    pb::Decision verdict = decision;
+    state::fix_as_pinned(in, vm, state::seat_of(vm), verdict);
+    if (state::has_verdict(vm, verdict, in.level)) return std::nullopt;
+  }
+  if (!state::may_place(vm, node_id{decision.node()}, wanted.now_ms)) return std::nullopt;
+  pb::Command out;
+  auto& place = *out.mutable_vm_place();
+  place.set_vm(vm.id());
+  place.set_generation(vm.generation());
+  *place.mutable_decision() = kept(decision);
+  return out;
+}
+
+std::vector<pb::Command> place_commands(const state::inventory& in,
+                                        std::span<const place_vm> wanted) {
+  std::vector<pb::Command> out;
+  state::rehearsal play{in};
+  for (const auto& one : wanted) {
+    // With one candidate apply takes that one, as long as it fits.
+    const auto found =
+        state::plan_of_start(play.nodes(), *one.vm, {.listed_max = 1, .rejected_max = 0});
+    auto command = place_command(play.nodes(), one, found);
+    if (!command) continue;
+    out.push_back(std::move(*command));
+    if (pb::Vm vm = *one.vm; found.node() != 0) play.start(vm, node_id{found.node()});
+  }
+  return out;
+}
+
+}  // namespace blixard::consensus

@@ -1,0 +1,103 @@
+#include "runtime/consensus/controllers/policy_controller.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/calendar.hpp"
+#include "runtime/consensus/controllers/stamped.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+constexpr std::uint32_t skipped_max = 1000;  // that are counted
+
+/// Nothing: the state knows all that the clock says.
+std::optional<pb::PolicyDue> news_of_clock(const pb::Policy& policy, std::int64_t unix_ms) {
+  const bool rewinds = policy.turn_ms() - unix_ms > policy_requests::wrong_clock_ms;
+  const bool has_come = policy.next_ms() != 0 && policy.next_ms() <= unix_ms;
+  if (policy.paused() || (policy.next_ms() != 0 && !has_come && !rewinds)) return std::nullopt;
+  const calendar::schedule when{policy.minute(), policy.weekdays(), policy.zone()};
+  pb::PolicyDue due;
+  due.set_name(policy.name());
+  due.set_turn(policy.turn());
+  due.set_next_ms(calendar::next_after(when, unix_ms).at_ms);
+  due.set_zone_unknown(!calendar::is_known_zone(policy.zone()));
+  due.set_rewinds(rewinds);
+  // Another leader, or newer tzdata, may have had another instant for a date.
+  const auto last = calendar::last_until(when, unix_ms);
+  if (!has_come || rewinds || last.date <= policy.date() || last.at_ms < policy.turn_ms())
+    return due;
+  due.set_date(last.date);
+  due.set_due_ms(last.at_ms);
+  for (auto one = calendar::next_after(when, policy.next_ms() - 1);
+       one.date < last.date && due.skipped() < skipped_max;
+       one = calendar::next_after(when, one.at_ms))
+    due.set_skipped(due.skipped() + 1);
+  return due;
+}
+
+/// Starts and stops that were missed come one after the other, so that the latest one holds.
+void follow_clock(const state::machine::tables& t, std::int64_t unix_ms,
+                  std::vector<pb::Command>& out) {
+  std::optional<pb::PolicyDue> first_switch;
+  bool is_switching = false;
+  std::get<state::policy_table>(t.all).items().for_each([&](const state::policy_table::item& i) {
+    const pb::Policy& policy = *i.message;
+    if (policy.has_sweep()) {
+      auto& sweep = *out.emplace_back().mutable_policy_sweep();
+      sweep.set_name(policy.name());
+      sweep.set_after(policy.sweep().after());
+      is_switching = is_switching || state::is_switch(policy);
+    }
+    auto due = news_of_clock(policy, unix_ms);
+    if (!due) return;
+    if (!state::is_switch(policy) || due->date() == 0)
+      *out.emplace_back().mutable_policy_due() = std::move(*due);
+    else if (!first_switch || due->due_ms() < first_switch->due_ms())
+      first_switch = std::move(due);
+  });
+  if (first_switch && !is_switching) *out.emplace_back().mutable_policy_due() = *first_switch;
+}
+
+}  // namespace
+
+void policy_requests::give_runs(const state::machine& m, std::int64_t unix_ms,
+                                std::vector<pb::Command>& out) {
+  const auto& t = m.policies().tables();
+  const auto& line = std::get<state::cover_table>(t.all).line();
+  if (line.empty()) return;
+  // Where a run has ended, the first in line may have room now.
+  const auto runs = std::get<state::run_table>(t.all).sum();
+  if (std::exchange(runs_, runs) != runs) last_ = {};
+  state::run_load load{t};
+  auto it = line.upper_bound(last_);
+  for (std::size_t looked = 0; it != line.end() && looked < per_look; ++it, ++looked) {
+    last_ = *it;
+    const auto& row = *std::get<state::cover_table>(t.all).find(it->second);
+    const auto next = state::next_run_of(t, row, load, unix_ms);
+    // Until a sweep is through, the line does not show who is first.
+    if (next.node == 0 || next.policy->has_sweep()) continue;
+    load.add(next.node, row.vm_id(), next.policy->url());
+    auto& begin = *out.emplace_back().mutable_run_begin();
+    begin.set_cover(row.key());
+    begin.set_node(next.node);
+    begin.set_today(calendar::date_at(next.policy->zone(), unix_ms));
+  }
+  if (it == line.end()) last_ = {};
+}
+
+std::vector<slice> policy_requests::due(const state::machine& m, std::int64_t unix_ms,
+                                        std::uint64_t now_ns) {
+  if (now_ns < next_ns_) return {};
+  next_ns_ = now_ns + look_every_ns;
+  std::vector<pb::Command> commands;
+  follow_clock(m.policies().tables(), unix_ms, commands);
+  give_runs(m, unix_ms, commands);
+  return stamped(std::move(commands), unix_ms);
+}
+
+}  // namespace blixard::consensus

@@ -1,0 +1,28 @@
+// The commands that a leader makes by itself carry its time, since apply reads no clock.
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "messages/buffer.hpp"
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::consensus {
+
+/// Encoded, with that time.
+[[nodiscard]] inline slice stamped(pb::Command c, std::int64_t unix_ms) {
+  c.set_time_ms(unix_ms);
+  return to_slice(c);
+}
+
+[[nodiscard]] inline std::vector<slice> stamped(std::vector<pb::Command> all,
+                                                std::int64_t unix_ms) {
+  std::vector<slice> out;
+  out.reserve(all.size());
+  for (auto& c : all) out.push_back(stamped(std::move(c), unix_ms));
+  return out;
+}
+
+}  // namespace blixard::consensus

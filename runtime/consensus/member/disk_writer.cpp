@@ -1,0 +1,158 @@
+#include "runtime/consensus/member/disk_writer.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/faults/injected_recovery_bugs.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+const std::string disk_is_full = "the disk is full: commands are refused until there is space";
+const std::string disk_has_space = "the disk has space again, and takes writes";
+
+bool is_short(const storage::result<void>& r) {
+  return !r && storage::may_be_repeated(r.error().code);
+}
+
+}  // namespace
+
+void snapshot_filing::fill() {
+  done = writer->append(snap.data.bytes());
+  if (done) done = writer->finish();
+}
+
+bool disk_writer::check(const storage::result<void>& r) {
+  if (!r) to_.failed(r.error());
+  return r.has_value();
+}
+
+bool disk_writer::begin(std::uint64_t now_ns) {
+  refused_ = false;
+  if (queue_.empty()) {
+    keep_house(now_ns);
+    return false;
+  }
+  const auto written = disk_->write(queue_.batches());
+  if (is_short(written)) {
+    wait_for_space(written.error(), now_ns);
+    return false;
+  }
+  if (!check(written)) return false;
+  if (planted(bug::ack_before_sync)) tell_written(false);
+  return true;
+}
+
+// What follows the acknowledgement delays the next batch at most.
+void disk_writer::finish(std::uint64_t now_ns) {
+  const bool must_sync = std::ranges::any_of(queue_.waiting(), &persist_request::must_sync);
+  if (must_sync && !check(disk_->sync())) return;
+  tell_written(must_sync);
+  if (auto held = queue_.written()) store_held(std::move(*held));
+  if (now_ns - hint_flushed_ns_ > pace_.hint_ns) {
+    if (!check(disk_->flush_hint())) return;
+    hint_flushed_ns_ = now_ns;
+  }
+  keep_house(now_ns);
+}
+
+void disk_writer::tell_written(bool synced) {
+  const auto& what = queue_.waiting();
+  auto last = what.back().seq;
+  if (planted(founding_bug::ack_newest_sequence)) last = persist_seq{last.value() + 1};
+  to_.written(what, last, synced);
+}
+
+// The next segment is made ready in slices, and the mark is written. Without space or a descriptor
+// for it the next write says so.
+void disk_writer::keep_house(std::uint64_t now_ns) {
+  is_house_late_ = !full_ && now_ns - housekept_ns_ < pace_.housekeeping_ns;
+  if (is_house_late_) return;
+  housekept_ns_ = now_ns;
+  if (const auto more = disk_->prepare(); !more && !storage::may_be_repeated(more.error().code))
+    return to_.failed(more.error());
+  tell_space(disk_->room().full, now_ns, disk_is_full);
+}
+
+std::uint64_t disk_writer::pause_ns() const noexcept {
+  if (refused_ || full_) return pace_.retry_ns;
+  return is_house_late_ ? pace_.housekeeping_late_ns : 0;
+}
+
+// Nothing of a refused write is on the disk: all of it is tried again, and nothing is acknowledged
+// meanwhile. The member hands leadership over and refuses commands; reads go on.
+void disk_writer::wait_for_space(const storage::storage_error& why, std::uint64_t now_ns) {
+  const bool no_space = why.code == storage::storage_errc::no_space;
+  tell_space(
+      true, now_ns,
+      no_space ? disk_is_full : "commands are refused until a file can be opened: " + why.message);
+  queue_.refused();
+  refused_ = true;
+}
+
+// The member hears of every change, and again while it could help.
+void disk_writer::tell_space(bool full, std::uint64_t now_ns, const std::string& why) {
+  const bool wanted = disk_->room().wants_snapshot;
+  const bool due = wanted && now_ns - space_told_ns_ > pace_.snapshot_wanted_ns;
+  const bool is_news = std::exchange(full_, full) != full;
+  if (!is_news && !due) return;
+  space_told_ns_ = now_ns;
+  to_.space_is({full, wanted}, !is_news ? std::string{} : full ? why : disk_has_space);
+}
+
+void disk_writer::store(snapshot&& own) {
+  if (!queue_.hold(own, full_)) begin_file(std::move(own));
+}
+
+void disk_writer::store_held(storage::held_snapshot&& held) {
+  if (held.is_stored)
+    to_.stored(std::move(held.own));
+  else
+    begin_file(std::move(held.own));
+}
+
+// The file is filled away from the log, which goes on meanwhile. On a full disk it is written here
+// and now: what the store frees for it nobody else may take.
+void disk_writer::begin_file(snapshot&& own) {
+  if (full_) return save(std::move(own));
+  auto writer = disk_->begin_snapshot(own);
+  if (!writer) return to_.not_stored(own.index, writer.error());
+  to_.file({std::move(own), std::move(*writer), {}});
+}
+
+void disk_writer::place(snapshot_filing& filing) {
+  if (filing.done) filing.done = disk_->commit_snapshot(std::move(filing.writer));
+  filing.writer.reset();
+  if (filing.done) return to_.stored(std::move(filing.snap));
+  const auto& why = filing.done.error();
+  if (why.code == storage::storage_errc::no_space && !queue_.has_snapshot() &&
+      disk_->free_reserve_for(filing.snap))
+    return save(std::move(filing.snap));
+  to_.not_stored(filing.snap.index, why);
+}
+
+void disk_writer::save(snapshot&& own) {
+  if (const auto saved = disk_->save_snapshot(own); !saved)
+    to_.not_stored(own.index, saved.error());
+  else
+    to_.stored(std::move(own));
+}
+
+storage::result<void> disk_writer::keep(const keep_chunk& c) {
+  return disk_->keep_incoming({c.part.index, c.part.term, c.part.total, c.part.content}, c.offset,
+                              c.bytes.bytes());
+}
+
+void disk_writer::compact(log_index through) { (void)check(disk_->compact(through.next())); }
+
+bool disk_writer::forget_damage() {
+  const auto done = disk_->repaired();
+  return !is_short(done) && check(done);
+}
+
+void disk_writer::close() {
+  if (disk_) (void)disk_->close();
+  disk_.reset();
+}
+
+}  // namespace blixard::consensus

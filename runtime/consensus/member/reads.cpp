@@ -1,0 +1,99 @@
+#include "runtime/consensus/member/reads.hpp"
+
+#include <algorithm>
+
+#include "messages/limits.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+
+namespace blixard::consensus {
+
+void read_rounds::ask(reads& list) {
+  for (auto& r : list.list) {
+    if (waiting_ >= limits::reads_max) {
+      auto e = make_error(errc::overloaded, "this node has more waiting reads than it can queue");
+      e.retry_after_ms = 20;
+      b_.to.refuse(r.from, e);
+      continue;
+    }
+    next_.queries.push_back(std::move(r));
+    ++waiting_;
+  }
+}
+
+void read_rounds::begin() {
+  if (next_.queries.empty() && next_.leases.empty()) return;
+  if (planted(bug::lease_without_quorum) && b_.core.is_leader())
+    grant(std::exchange(next_.leases, {}));
+  const auto context = ++last_context_;
+  if (!b_.core.is_leader() || !b_.core.read_index(context)) {
+    route(next_);
+    next_ = {};
+    return;
+  }
+  b_.note(fact::round_begins, {}, context);
+  rounds_.emplace(context, std::exchange(next_, {}));
+}
+
+/// This node cannot answer them.
+void read_rounds::route(round& r) {
+  waiting_ -= r.queries.size();
+  for (auto& q : r.queries) b_.to.route(q.from, std::move(q.query));
+}
+
+void read_rounds::confirmed(const std::vector<raft::read_state>& states) {
+  for (const auto& s : states) {
+    const auto it = rounds_.find(s.context);
+    if (it == rounds_.end()) continue;
+    auto done = std::move(it->second);
+    rounds_.erase(it);
+    b_.note(fact::round_ends, {}, s.context, s.index.value());
+    b_.note(s.by_lease ? fact::reads_by_lease : fact::reads_by_round, {}, done.queries.size());
+    if (!done.queries.empty()) reads_.emplace_back(s.index, std::move(done.queries));
+    if (!done.leases.empty()) leases_.emplace_back(s.index, std::move(done.leases));
+  }
+  grant_applied();
+}
+
+void read_rounds::release() {
+  while (!reads_.empty() && reads_.front().first <= b_.handed) {
+    auto& [index, list] = reads_.front();
+    waiting_ -= list.size();
+    b_.to.read({index, std::move(list)});
+    reads_.pop_front();
+  }
+}
+
+void read_rounds::grant_applied() {
+  while (!leases_.empty() && leases_.front().first <= b_.applied) {
+    grant(leases_.front().second);
+    leases_.pop_front();
+  }
+}
+
+void read_rounds::grant(const std::vector<lease_request>& list) {
+  for (const auto& l : list) {
+    const bool member = b_.core.configuration().contains(l.node);
+    b_.to.grant(l, member ? b_.leases.grant(l.node, l.incarnation, b_.to.now_ns()) : 0);
+  }
+}
+
+void read_rounds::expire() {
+  const auto given_up = [now = b_.to.now_ns()](const read_request& q) {
+    return q.from.is_late(now);
+  };
+  for (auto& [context, r] : rounds_) {
+    if (!std::ranges::all_of(r.queries, given_up)) continue;
+    waiting_ -= r.queries.size();
+    r.queries.clear();
+  }
+  std::erase_if(rounds_,
+                [](const auto& r) { return r.second.queries.empty() && r.second.leases.empty(); });
+}
+
+void read_rounds::stop_leading() {
+  for (auto& [context, r] : rounds_) route(r);
+  rounds_.clear();
+  leases_.clear();
+}
+
+}  // namespace blixard::consensus

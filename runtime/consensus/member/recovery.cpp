@@ -1,0 +1,111 @@
+#include "runtime/consensus/member/recovery.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/generation.hpp"
+#include "runtime/base/faults/injected_recovery_bugs.hpp"
+#include "runtime/consensus/member/startup.hpp"
+#include "runtime/consensus/storage/compression.hpp"
+#include "runtime/consensus/storage/snapshots.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+tl::unexpected<storage::storage_error> unreadable(const std::string& why) {
+  return storage::fail(storage::storage_errc::corrupt, why);
+}
+
+cluster_id named(const state::founding& how, std::uint64_t random) {
+  return planted(founding_bug::new_cluster_keeps_id) ? how.former
+                                                     : next_generation(how.former, random);
+}
+
+/// Durably replaces what `disk` has by `machine`, as the first snapshot of a cluster whose only
+/// member is `how.member`. `known`: the highest term that the disk has seen.
+storage::result<void> found_cluster(storage::store& disk, state::machine machine,
+                                    const state::founding& how, cluster_id id, term known) {
+  machine.begin_cluster(how);
+  snapshot first{.index = machine.applied_index(),
+                 .term = machine.applied_term(),
+                 .conf = {.voters = {how.member}}};
+  storage::packer packed;
+  const auto take = [&](std::span<const std::byte> piece) {
+    packed.add(piece);
+    return true;
+  };
+  (void)machine.view().write({id, first.conf}, take);
+  first.data = packed.finish();
+  const hard_state hard{.term = std::max(first.term, known.next()), .commit = first.index};
+  const storage::persist_batch batch{
+      .seq = persist_seq{1}, .snap = &first, .entries = {}, .hard = hard};
+  if (auto done = disk.write({&batch, 1}); !done) return done;
+  if (auto done = disk.sync(); !done) return done;
+  // What was lost of the former log does not matter any more.
+  return disk.repaired();
+}
+
+/// The others are of another cluster now: their addresses would only be dialled in vain.
+storage::result<storage::identity> name_owner(storage::file_system& fs, const std::string& dir,
+                                              const storage::identity& now) {
+  const auto peers = dir + "/peers.json";
+  if (const auto there = fs.exists(peers); there && *there)
+    if (auto done = fs.unlink(peers); !done) return tl::unexpected(done.error());
+  if (auto done = storage::store_owner(fs, dir, now); !done) return tl::unexpected(done.error());
+  return now;
+}
+
+}  // namespace
+
+storage::result<storage::identity> recover(storage::file_system& fs, const std::string& dir,
+                                           const storage::identity& owner,
+                                           const founding_facts& facts) {
+  auto opened = storage::store::open(fs, dir, {.owner = owner, .salt = facts.salt});
+  if (!opened) return tl::unexpected(opened.error());
+  if (opened->found.corrupt)
+    if (auto done = opened->disk->accept_damage(); !done) return tl::unexpected(done.error());
+  const auto known = opened->found.hard.term;
+  auto left = replay(std::move(opened->found));
+  if (!left) return unreadable(left.error());
+  const state::founding how{.former = owner.cluster,
+                            .member = owner.node,
+                            .keeps_directory = true,
+                            .unix_ms = facts.unix_ms,
+                            .others_are_off = facts.others_are_off};
+  const auto id = named(how, facts.random);
+  if (auto done = found_cluster(*opened->disk, std::move(left->machine), how, id, known); !done)
+    return tl::unexpected(done.error());
+  return name_owner(fs, dir, {owner.node, id});
+}
+
+bool is_half_recovered(const remains& r) noexcept {
+  return are_generations(r.owner.cluster, r.snapshot_of);
+}
+
+storage::result<storage::identity> finish_recovery(storage::file_system& fs, const std::string& dir,
+                                                   const remains& r) {
+  return name_owner(fs, dir, {r.owner.node, r.snapshot_of});
+}
+
+storage::result<backup> read_backup(storage::file_system& fs, const std::string& file) {
+  const auto found = storage::read_snapshot(fs, file);
+  if (!found) return tl::unexpected(found.error());
+  auto loaded = load_state(found->data);
+  if (!loaded) return unreadable(file + ": " + loaded.error().message);
+  return backup{std::move(loaded->machine), loaded->context.cluster};
+}
+
+storage::result<cluster_id> restore(storage::store& disk, node_id self, backup from,
+                                    const founding_facts& facts) {
+  const state::founding how{.former = from.cluster,
+                            .member = self,
+                            .unix_ms = facts.unix_ms,
+                            .others_are_off = facts.others_are_off};
+  const auto id = named(how, facts.random);
+  if (auto done = found_cluster(disk, std::move(from.machine), how, id, term{}); !done)
+    return tl::unexpected(done.error());
+  if (auto done = disk.set_cluster(id); !done) return tl::unexpected(done.error());
+  return id;
+}
+
+}  // namespace blixard::consensus

@@ -1,0 +1,132 @@
+#include "runtime/consensus/member/registration.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/limits.hpp"
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::consensus {
+
+bool registration::follow(const state::machine& m) {
+  const auto known = m.node(node_id{self_->id()});
+  const auto state = known ? known->state() : pb::NODE_LEFT;
+  // What may have stood in the way of another life is over.
+  if (state == pb::NODE_DOWN) register_sent_ns_ = 0;
+  const bool alive = incarnation_ != 0 && state != pb::NODE_DOWN && state != pb::NODE_LEFT &&
+                     state != pb::NODE_JOINING && known->incarnation() == incarnation_ &&
+                     known->disk() == self_->disk();
+  return !std::exchange(registered_, alive) && alive;
+}
+
+/// What is left of the longer lease that this node had when it was stopped, rounded up; 0: no more
+/// than any lease has. Guards hold to the page, whatever has become of the node since.
+std::uint32_t registration::former_lease_seconds(const moment& at,
+                                                 std::uint32_t usual_seconds) const noexcept {
+  const auto usual_ns =
+      std::max(pace_.usual_lease_ns, std::uint64_t{usual_seconds} * 1'000'000'000);
+  if (at.lease_ends_ns <= at.boottime_ns + usual_ns) return 0;
+  return static_cast<std::uint32_t>((at.lease_ends_ns - at.boottime_ns) / 1'000'000'000 + 1);
+}
+
+// A node that is registered does it again where the others need not wait any longer for it than for
+// others, where somebody made the default guest, or deleted it (placement has to know), and where
+// something on the host is in the way of its VMs' network, or no longer.
+slice registration::register_node(const state::machine& m, const moment& at) {
+  const auto known = m.node(node_id{self_->id()});
+  const auto usual = m.usual_lease_seconds();
+  const auto lease = former_lease_seconds(at, usual);
+  pb::Node network;
+  state::set_troubles(network, at.network_reason, at.network_troubles, m.inventory()->level);
+  const bool is_news = known && ((known->lease_seconds() > usual && lease == 0) ||
+                                 known->guest_missing() != at.guest_missing ||
+                                 known->certificate_ends() != at.certificate_ends ||
+                                 known->network_reason() != network.network_reason() ||
+                                 !std::ranges::equal(known->troubles(), network.troubles()));
+  if (stops_ || (registered_ && !is_news)) return {};
+  if (register_sent_ns_ != 0 && at.now_ns - register_sent_ns_ < pace_.register_ns) return {};
+  register_sent_ns_ = at.now_ns;
+  registered_ = false;
+  // Higher than any that the state knows of this node: the wall clock, or one more than the last.
+  const auto last = known ? known->incarnation() : 0;
+  if (incarnation_ <= last)
+    incarnation_ = std::max(static_cast<std::uint64_t>(at.unix_ms), last + 1);
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  auto& node = *c.mutable_node_register()->mutable_node();
+  node = *self_;
+  node.set_incarnation(incarnation_);
+  node.set_disk_full(at.disk_full);
+  node.set_read_only(at.read_only && m.inventory()->level >= state::read_only_level);
+  node.set_guest_missing(at.guest_missing);
+  node.set_certificate_ends(at.certificate_ends);
+  node.set_network_reason(network.network_reason());
+  *node.mutable_troubles() = network.troubles();
+  // This state may be behind: where the usual lease has become shorter since, the page still holds
+  // one of the former length.
+  node.set_lease_seconds(planted(bug::lowered_lease_forgotten) ? lease : std::max(lease, usual));
+  return to_slice(c);
+}
+
+// That this node's disk is full goes to the log on the others' disks. While all are full nobody
+// learns it, nor can do anything.
+slice registration::disk_report(const state::machine& m, const moment& at) {
+  const auto known = m.node(node_id{self_->id()});
+  const bool read_only = at.read_only && m.inventory()->level >= state::read_only_level;
+  if (!registered_ || !known ||
+      (known->disk_full() == at.disk_full && known->read_only() == read_only) ||
+      at.now_ns - disk_sent_ns_ < pace_.report_ns)
+    return {};
+  disk_sent_ns_ = at.now_ns;
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  c.mutable_node_disk()->set_node(self_->id());
+  c.mutable_node_disk()->set_incarnation(incarnation_);
+  c.mutable_node_disk()->set_full(at.disk_full);
+  c.mutable_node_disk()->set_read_only(read_only);
+  return to_slice(c);
+}
+
+slice registration::longer_lease(std::uint32_t seconds, const moment& at, bool evacuate) {
+  if (!registered_) return {};
+  stops_ = true;
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  c.mutable_node_lease()->set_node(self_->id());
+  c.mutable_node_lease()->set_incarnation(incarnation_);
+  c.mutable_node_lease()->set_lease_seconds(seconds);
+  c.mutable_node_lease()->set_evacuate(evacuate);
+  return to_slice(c);
+}
+
+slice registration::departure(const moment& at) {
+  stops_ = true;
+  if (!registered_) return {};
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  c.mutable_node_down()->set_node(self_->id());
+  c.mutable_node_down()->set_incarnation(incarnation_);
+  return to_slice(c);
+}
+
+slice registration::level(const state::machine& m, std::span<const std::uint64_t> vouched,
+                          const moment& at) {
+  const auto in = m.inventory();
+  if (in->level >= limits::level || at.now_ns - level_sent_ns_ < pace_.report_ns ||
+      in->nodes.empty() || !state::members_behind(*in, limits::level, vouched).empty())
+    return {};
+  level_sent_ns_ = at.now_ns;
+  pb::Command c;
+  c.set_time_ms(at.unix_ms);
+  c.mutable_cluster_level()->set_level(limits::level);
+  c.mutable_cluster_level()->set_cluster_id(at.cluster.value());
+  c.mutable_cluster_level()->mutable_vouched()->Assign(vouched.begin(), vouched.end());
+  return to_slice(c);
+}
+
+}  // namespace blixard::consensus

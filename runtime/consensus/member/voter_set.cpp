@@ -1,0 +1,123 @@
+#include "runtime/consensus/member/voter_set.hpp"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+#include "messages/domain/labels.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+using raft::conf_op;
+using raft::peer_status;
+
+std::uint64_t hash_of(std::string_view text) noexcept { return text.empty() ? 0 : hash_text(text); }
+
+/// The voters as they would be, and how they are spread.
+class spread {
+ public:
+  spread(const electorate& who, const conf_state& conf) : who_(who), voters_(conf.voters) {}
+
+  /// With how many others a member shares its place: a zone counts more than a host.
+  [[nodiscard]] std::size_t crowd_of(node_id id) const {
+    const auto own = seat_of(id);
+    std::size_t zone = 0;
+    std::size_t host = 0;
+    for (const node_id v : voters_) {
+      if (v == id) continue;
+      const auto other = seat_of(v);
+      zone += own.zone != 0 && other.zone == own.zone ? 1 : 0;
+      host += own.host != 0 && other.host == own.host ? 1 : 0;
+    }
+    return zone * limits::voters_max + host;
+  }
+  void add(node_id id) { voters_.push_back(id); }
+  void remove(node_id id) { std::erase(voters_, id); }
+  [[nodiscard]] std::size_t size() const noexcept { return voters_.size(); }
+
+ private:
+  [[nodiscard]] electorate::seat seat_of(node_id id) const {
+    const auto at = std::ranges::lower_bound(who_.seats, id, {}, &electorate::seat::id);
+    return at != who_.seats.end() && at->id == id ? *at : electorate::seat{.id = id};
+  }
+  const electorate& who_;
+  std::vector<node_id> voters_;
+};
+
+/// Whose place would be the least crowded, the lowest id of several; null: `from` is empty.
+const peer_status* best(const spread& now, const std::vector<const peer_status*>& from) {
+  const auto it = std::ranges::min_element(from, {}, [&](const peer_status* p) {
+    return std::pair{now.crowd_of(p->id), p->id};
+  });
+  return it == from.end() ? nullptr : *it;
+}
+
+/// Who can be spared first: the silent, then the crowded, the highest id of several.
+const peer_status* worst(const spread& now, const std::vector<const peer_status*>& from) {
+  const auto it = std::ranges::max_element(from, {}, [&](const peer_status* p) {
+    return std::tuple{!p->recent_active, now.crowd_of(p->id), p->id};
+  });
+  return it == from.end() ? nullptr : *it;
+}
+
+}  // namespace
+
+electorate electorate_of(const state::machine& m) {
+  // Members of the first release make voters of all learners, whenever one of them leads.
+  const bool all_know = m.inventory()->level != 0;
+  electorate out{.wanted = all_know ? m.voters_wanted() : electorate::everybody, .seats = {}};
+  m.inventory()->nodes.for_each([&](const state::node_usage& n) {
+    if (n.facts->state() == pb::NODE_LEFT) return;
+    electorate::seat seat{.id = n.id};
+    for (const auto& l : n.facts->labels())
+      if (l.key() == zone_label) seat.zone = hash_of(l.value());
+    const std::string_view address = n.facts->address();
+    seat.host = hash_of(address.substr(0, address.rfind(':')));
+    out.seats.push_back(seat);
+  });
+  return out;
+}
+
+raft::conf_change next_change(const electorate& who, const conf_state& conf,
+                              std::span<const peer_status> peers, node_id leader,
+                              log_index enough) {
+  std::vector<const peer_status*> ready;
+  std::vector<const peer_status*> voting;  // of those that could do without
+  for (const auto& p : peers) {
+    const bool is_there = p.recent_active && p.state == raft::progress_state::replicate;
+    if (p.learner && is_there && !p.recovering && p.match >= enough) ready.push_back(&p);
+    if (!p.learner && !p.witness && p.id != leader) voting.push_back(&p);
+  }
+  raft::conf_change out;
+  spread now(who, conf);
+  const auto promote = [&](const peer_status* p) {
+    out.changes.push_back({conf_op::voter, p->id});
+    now.add(p->id);
+    std::erase(ready, p);
+  };
+  const auto spare = [&](const peer_status* p) {
+    out.changes.push_back({conf_op::learner, p->id});
+    now.remove(p->id);
+    std::erase(voting, p);
+  };
+  while (!ready.empty() && (now.size() < who.wanted || planted(bug::everybody_votes)))
+    promote(best(now, ready));
+  while (!voting.empty() && now.size() > who.wanted && !planted(bug::everybody_votes))
+    spare(worst(now, voting));
+  if (!out.changes.empty() || ready.empty() || voting.empty()) return out;
+  const auto* out_of = worst(now, voting);
+  spread without = now;
+  without.remove(out_of->id);
+  const auto* in = best(without, ready);
+  if (out_of->recent_active && without.crowd_of(in->id) >= now.crowd_of(out_of->id)) return out;
+  promote(in);
+  spare(out_of);
+  return out;
+}
+
+}  // namespace blixard::consensus

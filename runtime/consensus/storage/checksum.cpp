@@ -1,0 +1,57 @@
+#include "runtime/consensus/storage/checksum.hpp"
+
+#include <isa-l/crc.h>
+
+#include <cstring>
+
+#if defined(__x86_64__)
+#include <nmmintrin.h>
+#endif
+
+namespace blixard::storage {
+namespace {
+
+// isa-l folds blocks of 256 bytes; below that it takes 18 to 54 ns, where the plain instruction
+// takes 3 to 29. A record has a header of 48 bytes and up to 7 of padding.
+constexpr std::size_t folded_from = 256;
+
+#if defined(__x86_64__)
+
+template <class Word>
+Word take(const unsigned char*& at) noexcept {
+  Word word;
+  std::memcpy(&word, at, sizeof word);
+  at += sizeof word;
+  return word;
+}
+
+[[gnu::target("sse4.2")]] std::uint32_t by_instruction(std::uint32_t so_far,
+                                                       const unsigned char* at,
+                                                       std::size_t size) noexcept {
+  std::uint64_t wide = so_far;
+  for (; size >= 8; size -= 8) wide = _mm_crc32_u64(wide, take<std::uint64_t>(at));
+  auto crc = static_cast<std::uint32_t>(wide);
+  if ((size & 4) != 0) crc = _mm_crc32_u32(crc, take<std::uint32_t>(at));
+  if ((size & 2) != 0) crc = _mm_crc32_u16(crc, take<std::uint16_t>(at));
+  if ((size & 1) != 0) crc = _mm_crc32_u8(crc, *at);
+  return crc;
+}
+
+// Whoever asks before this is set gets the same from isa-l.
+const bool has_instruction = __builtin_cpu_supports("sse4.2") != 0;
+
+#endif
+
+}  // namespace
+
+std::uint32_t crc32c(std::uint32_t so_far, const void* data, std::size_t size) noexcept {
+  if (size == 0) return so_far;
+  const auto* bytes = static_cast<const unsigned char*>(data);
+#if defined(__x86_64__)
+  if (size < folded_from && has_instruction) return by_instruction(so_far, bytes, size);
+#endif
+  // It takes a pointer to non-const, and only reads.
+  return crc32_iscsi(const_cast<unsigned char*>(bytes), static_cast<int>(size), so_far);
+}
+
+}  // namespace blixard::storage

@@ -1,2 +1,0 @@
-# What the relay of a VM's writes decides: pure, see README.md.
-blixard_library(copies HOT *.cpp LINK blixard_messages blixard_proto)

@@ -1,0 +1,38 @@
+#include "runtime/describe/devices.hpp"
+
+#include "runtime/describe/fixes.hpp"
+#include "runtime/describe/text.hpp"
+
+namespace blixard::words {
+namespace {
+
+std::string disk_limits_text(const reason& why) {
+  const auto iops = number_of(why, 0);
+  const auto bandwidth = number_of(why, 1);
+  const auto disk = "disk " + quote(name_of(why, 0));
+  if (iops == 0 && bandwidth == 0) return disk + " has no limits of its own any more";
+  return disk + " is limited to " + (iops == 0 ? "" : std::to_string(iops) + " operations") +
+         (iops == 0 || bandwidth == 0 ? "" : " and ") +
+         (bandwidth == 0 ? "" : size_text(bandwidth)) + " a second";
+}
+
+}  // namespace
+
+std::string of_devices(const reason& why) {
+  switch (why.code()) {
+    case reason::LACKS_DEVICE:
+      return "has no device " + quote(name_of(why, 0));
+    case reason::DEVICE_TAKEN:
+      return "another VM has its device " + quote(name_of(why, 0));
+    case reason::COLD_DEVICE:
+      return "it has device " + quote(name_of(why, 0)) + " of its host";
+    case reason::WATCHDOG_FIRED:
+      return "its watchdog has reset it: the guest had stopped answering";
+    case reason::DISK_LIMITED:
+      return disk_limits_text(why);
+    default:
+      return {};
+  }
+}
+
+}  // namespace blixard::words

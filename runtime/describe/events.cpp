@@ -1,0 +1,475 @@
+// See events.hpp.
+#include "runtime/describe/events.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <string_view>
+
+#include "messages/errc.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/describe/text.hpp"
+
+namespace blixard::words {
+namespace {
+
+/// In `done` and `asked` the following stand for what the reason has:
+///   $ its first name    # its size    % its role    & its settings
+struct wording {
+  std::string_view kind;
+  std::string_view done = {};   // empty: another file has its sentence
+  std::string_view asked = {};  // behind "refused to" and "could not"
+};
+
+struct command_row {
+  int field;
+  std::uint64_t variant;  // as runtime/state/rules/cluster/command_events.cpp has it
+  wording is;
+};
+struct code_row {
+  reason::Code code;
+  wording is;
+};
+
+using cmd = pb::Command;
+constexpr auto command_rows = std::to_array<command_row>({
+    {cmd::kVmCreate, 0, {"vm.create", "created", "create it"}},
+    {cmd::kVmAction, pb::VM_START, {"vm.start", "told to start", "start it"}},
+    {cmd::kVmAction, pb::VM_STOP, {"vm.stop", "told to stop", "stop it"}},
+    {cmd::kVmAction, pb::VM_RESTART, {"vm.restart", "told to restart", "restart it"}},
+    {cmd::kVmAction, pb::VM_PAUSE, {"vm.pause", "told to pause", "pause it"}},
+    {cmd::kVmAction, pb::VM_RESUME, {"vm.resume", "told to resume", "resume it"}},
+    {cmd::kVmAction, pb::VM_SUSPEND, {"vm.suspend", "told to suspend", "suspend it"}},
+    {cmd::kVmAction, pb::VM_DELETE, {"vm.delete", "told to be deleted", "delete it"}},
+    {cmd::kVmMove, 0, {"vm.move", "told to move", "move it"}},
+    {cmd::kVmMove, 1, {"vm.move", "told to stay", "abort its move"}},
+    {cmd::kVmSet, 0, {"vm.set", "changed", "change it"}},
+    {cmd::kVmUndelete, 0, {"vm.undelete", "taken back from the trash", "take it back"}},
+    {cmd::kTrashDelete, 0, {"trash.delete", "deleted from the trash", "delete it from the trash"}},
+    {cmd::kSnapshotRestore, 0, {"snapshot.restore", "goes back to $", "take it back to $"}},
+    {cmd::kNodeCordon, 0, {"node.cordon", "cordoned", "cordon it"}},
+    {cmd::kNodeCordon, 1, {"node.uncordon", "uncordoned", "uncordon it"}},
+    {cmd::kNodeDrain, 0, {"node.drain", "told to drain", "drain it"}},
+    {cmd::kNodeDrain, 1, {"node.undrain", "told to stop draining", "end its drain"}},
+    {cmd::kDiskCreate, 0, {"disk.create", "created with #", "create it"}},
+    {cmd::kDiskAttach, 0, {"disk.attach", "attached to VM $", "attach it to VM $"}},
+    {cmd::kDiskDetach, 0, {"disk.detach", "detached", "detach it"}},
+    {cmd::kDiskSet, 0, {"disk.set", "resized to #", "resize it to #"}},
+    {cmd::kDiskSet, 1, {"disk.set", "its limits are changed", "change its limits"}},
+    {cmd::kDiskDelete, 0, {"disk.delete", "deleted", "delete it"}},
+    {cmd::kDiskRemove, 0, {"disk.delete", "deleted", "delete it"}},
+    {cmd::kDiskVerify, 0, {"disk.verify", "its copies are to be compared", "compare its copies"}},
+    {cmd::kDiskVerify, 1, {"disk.verify", "its comparison is aborted", "abort its comparison"}},
+    {cmd::kImageAdd, 0, {"image.add", "added", "add it"}},
+    {cmd::kImageAdd, 1, {"snapshot.create", "taken of VM $", "take it of VM $"}},
+    {cmd::kImageDelete, 0, {"image.delete", "deleted", "delete it"}},
+    {cmd::kImageDelete, 1, {"snapshot.delete", "deleted", "delete it"}},
+    {cmd::kNetworkCreate, 0, {"network.create", "created", "create it"}},
+    {cmd::kNetworkSet, 0, {"network.set", "changed&", "change&"}},
+    {cmd::kNetworkDelete, 0, {"network.delete", "deleted", "delete it"}},
+    {cmd::kRuleCreate, 0, {"rule.create", "created", "create it"}},
+    {cmd::kRuleDelete, 0, {"rule.delete", "deleted", "delete it"}},
+    {cmd::kPolicyCreate, 0, {"policy.create", "created", "create it"}},
+    {cmd::kPolicySet, 0, {"policy.set", "changed", "change it"}},
+    {cmd::kPolicySet, 1, {"policy.set", "changed, with new secrets", "give it secrets"}},
+    {cmd::kPolicyDelete, 0, {"policy.delete", "deleted", "delete it"}},
+    {cmd::kPolicyRun, 0, {"policy.run", "told to run now", "run it"}},
+    {cmd::kPolicyRun, 1, {"backup.run", "is to be backed up now", "back it up"}},
+    {cmd::kPolicyForget, 0, {"policy.forget", "forgot the secrets of $", "forget a target"}},
+    {cmd::kQuotaSet, 0, {"quota.set", "set&", "set&"}},
+    {cmd::kQuotaDelete, 0, {"quota.delete", "deleted", "delete it"}},
+    {cmd::kClusterSet, 0, {"cluster.set", "set&", "set&"}},
+    {cmd::kAccessSet, 0, {"access.grant", "made % in $", "make it % in $"}},
+    {cmd::kAccessSet, 1, {"access.revoke", "lost its role in $", "take its role in $"}},
+    {cmd::kAccessSet, 2, {"access.revoke", "lost all its roles", "take all its roles"}},
+    {cmd::kAccessSet, 3, {"access.delete", "deleted", "delete it"}},
+    {cmd::kTokenCreate, 0, {"token.create", "created for $", "create it for $"}},
+    {cmd::kTokenCreate, 1, {"node.invite", "created to invite a host", "invite a host"}},
+    {cmd::kTokenRevoke, 0, {"token.revoke", "revoked", "revoke it"}},
+    {cmd::kHostClaim, 0, {"token.used", "used by the host at $", "let in the host at $"}},
+    {cmd::kAuthoritySet, 0, {"cluster.rekey", "has a new authority", "give it a new authority"}},
+    {cmd::kTaskCancel, 0, {"task.cancel", "cancelled", "cancel it"}},
+});
+
+constexpr auto code_rows = std::to_array<code_row>({
+    // Of a VM's history.
+    {reason::CREATED, {"vm.create"}},
+    {reason::TOLD_TO_START, {"vm.start"}},
+    {reason::TOLD_TO_STOP, {"vm.stop"}},
+    {reason::TOLD_TO_STOP_NOW, {"vm.stop"}},
+    {reason::TOLD_TO_RESTART, {"vm.restart"}},
+    {reason::TOLD_TO_PAUSE, {"vm.pause"}},
+    {reason::TOLD_TO_RESUME, {"vm.resume"}},
+    {reason::TOLD_TO_SUSPEND, {"vm.suspend"}},
+    {reason::RESUMED_FROM_MEMORY, {"vm.resumed"}},
+    {reason::BEGAN_WARM, {"vm.warm"}},
+    {reason::BEGINS_COLD, {"vm.cold"}},
+    {reason::WAITS_WITH_MEMORY, {"vm.lost_node"}},
+    {reason::TOLD_TO_GO, {"vm.delete"}},
+    {reason::TIME_IS_UP, {"vm.expired"}},
+    {reason::GOES_ON_EXIT, {"vm.delete"}},
+    {reason::JOB_LIFTED, {"vm.set"}},
+    {reason::TOLD_TO_MOVE, {"vm.move"}},
+    {reason::TOLD_TO_MOVE_LIVE, {"vm.move"}},
+    {reason::MOVED_LIVE, {"vm.moved"}},
+    {reason::MOVED_WITHOUT, {"vm.moved"}},
+    {reason::TRY_FAILED, {"vm.move_retried"}},
+    {reason::CHANGED, {"vm.set"}},
+    {reason::GOES_BACK, {"snapshot.restore"}},
+    {reason::CAME_FROM_BACKUP, {"vm.restored"}},
+    {reason::UNDELETED, {"vm.undelete"}},
+    {reason::TRASH_DELETED, {"trash.delete"}},
+    {reason::TRASH_EXPIRED, {"trash.expired"}},
+    {reason::TRASH_MADE_ROOM, {"trash.expired"}},
+    {reason::RUNS, {"vm.running"}},
+    {reason::NODE_DOWN, {"vm.lost_node"}},
+    {reason::NODE_REMOVED, {"vm.lost_node"}},
+    {reason::WAITS_FOR_OTHER, {"vm.lost_node"}},
+    {reason::WAITS_FOR_ITS, {"vm.lost_node"}},
+    {reason::DISK_AWAY, {"vm.lost_node"}},
+    {reason::NODE_GAVE_UP, {"vm.given_up"}},
+    {reason::NEVER_WELL, {"vm.unwell"}},
+    {reason::WATCHDOG_FIRED, {"vm.watchdog"}},
+    {reason::DISK_LIMITED, {"disk.set"}},
+    {reason::TOLD_TO_VERIFY, {"vm.verify_begun"}},
+    {reason::VERIFY_DUE, {"vm.verify_begun"}},
+    {reason::TASK_TO_STOP, {"task.cancel"}},
+    // Of the stream alone.
+    {reason::POLICY_DUE, {"policy.due"}},
+    {reason::POLICY_ACTED, {"policy.done"}},
+    {reason::POLICY_SKIPPED, {"policy.skipped"}},
+    {reason::CLOCK_PUT_BACK, {"policy.clock"}},
+    {reason::BACKED_UP, {"backup.done"}},
+    {reason::BACKUP_FAILED, {"backup.failed"}},
+    {reason::BACKUP_LATE, {"backup.late"}},
+    {reason::BACKUP_WAS_DELETED, {"backup.delete"}},
+    {reason::SNAPSHOT_FAILED, {"snapshot.failed"}},
+    {reason::SNAPSHOT_LATE, {"snapshot.late"}},
+    {reason::SNAPSHOT_EXPIRED, {"snapshot.expired"}},
+    {reason::VM_IS_GONE, {"vm.deleted", "deleted"}},
+    {reason::NODE_WAS_ADDED, {"node.join", "added to the cluster, at $"}},
+    {reason::NODE_HAS_ADDRESS, {"node.address", "has a new address: $"}},
+    {reason::NODE_CAME_UP, {"node.up", "is up, with version $"}},
+    {reason::NODE_RESTARTED, {"node.restarted", "was started again, with version $"}},
+    {reason::NODE_WENT_DOWN, {"node.down", "is down"}},
+    {reason::NODE_IS_TO_LEAVE, {"node.remove", "removed from the cluster"}},
+    {reason::NODE_HAS_LEFT, {"node.left", "has left"}},
+    {reason::NODE_RAN_FULL, {"node.disk_full", "its disk is full"}},
+    {reason::NODE_HAS_SPACE, {"node.disk_ok", "its disk can be written again"}},
+    {reason::NODE_EVACUATES, {"node.evacuate"}},
+    {reason::NODE_GOT_VOTE, {"node.voter", "votes"}},
+    {reason::NODE_LOST_VOTE, {"node.learner", "does not vote any more"}},
+    {reason::CLUSTER_RECOVERED, {"cluster.recover", "recovered"}},
+    {reason::CLUSTER_RESTORED, {"cluster.restore", "restored from a backup"}},
+    {reason::CLUSTER_HAS_LEVEL, {"cluster.level"}},
+    {reason::MORE_EVENTS, {"events.more"}},
+    {reason::TYPED_ON_CONSOLE, {"vm.console", "typed on its console", "type on its console"}},
+    {reason::OPENED_SCREEN, {"vm.screen", "opened its screen", "open its screen"}},
+    {reason::READ_DISK_FILE, {"file.read", "read", "read it"}},
+    {reason::READ_BACKUP, {"cluster.backup", "read as a backup", "read it as a backup"}},
+    {reason::RAN_IN_GUEST, {"vm.exec", "asked to run $", "run $ in it"}},
+    {reason::WROTE_IN_GUEST, {"vm.copy", "asked to write the file $", "write its file $"}},
+    {reason::READ_IN_GUEST, {"vm.copy", "asked for the file $", "read its file $"}},
+    {reason::ASKED_FOR_KEYS, {"kv.access", "asked for its keys", "read or write its keys"}},
+    {reason::ASKED_TO_ADD_NODE, {"node.join", "asked to join", "add it"}},
+    {reason::ASKED_TO_REMOVE_NODE, {"node.remove", "asked to leave", "remove it"}},
+    {reason::ASKED_TO_LEAD, {"cluster.transfer", "asked to lead", "make it the leader"}},
+    {reason::ASKED_FOR_SNAPSHOT, {"cluster.snapshot", "asked for a snapshot", "take a snapshot"}},
+});
+
+const wording* wording_of(const reason& why) {
+  if (why.code() != reason::COMMAND) {
+    const auto* row = std::ranges::find(code_rows, why.code(), &code_row::code);
+    return row == code_rows.end() ? nullptr : &row->is;
+  }
+  const auto* row = std::ranges::find_if(command_rows, [&](const command_row& r) {
+    return static_cast<std::uint64_t>(r.field) == number_of(why, 0) &&
+           r.variant == number_of(why, 1);
+  });
+  return row == command_rows.end() ? nullptr : &row->is;
+}
+
+/// "disk_verify" as "disk verify" or "disk.verify"; one of a newer program by its number.
+std::string command_name(const reason& why, char between) {
+  const auto number = static_cast<int>(std::min<std::uint64_t>(number_of(why, 0), INT32_MAX));
+  const auto* field = cmd::descriptor()->FindFieldByNumber(number);
+  std::string out = field == nullptr ? "command_" + std::to_string(number) : field->name();
+  if (const auto at = out.find('_'); at != std::string::npos) out[at] = between;
+  return out;
+}
+
+std::string role_text(std::uint64_t role) {
+  if (role == pb::ROLE_ADMIN) return "admin";
+  return role == pb::ROLE_OPERATOR ? "operator" : "viewer";
+}
+
+/// Whatever a client has sent stands in quotes.
+std::string name_text(const std::string& name) { return is_dns_label(name) ? name : quote(name); }
+
+std::string quota_setting(std::uint64_t field, std::uint64_t value) {
+  const bool is_size = field >= pb::Quota::kMemoryBytesFieldNumber;
+  const auto amount = value == no_limit ? "none"
+                      : is_size         ? format_size(value)
+                                        : std::to_string(value);
+  if (field == pb::Quota::kVmsFieldNumber) return "--vms " + amount;
+  if (field == pb::Quota::kVcpusFieldNumber) return "--vcpus " + amount;
+  return (field == pb::Quota::kMemoryBytesFieldNumber ? "--memory " : "--disk ") + amount;
+}
+
+std::string cluster_setting(std::uint64_t field, std::uint64_t value) {
+  using s = pb::ClusterSettings;
+  const auto amount = std::to_string(value);
+  if (field == s::kVotersFieldNumber) return "--voters " + amount;
+  if (field == s::kFailoverAfterSecondsFieldNumber) return "--failover-after " + amount + "s";
+  if (field == s::kKeepDeletedSecondsFieldNumber) return "--keep-deleted " + amount + "s";
+  if (field == s::kMovesAtOnceFieldNumber) return "--moves-at-once " + amount;
+  if (field == s::kShutdownDrainSecondsFieldNumber) return "--shutdown-drain " + amount + "s";
+  return "--verify-every " + amount + "s";
+}
+
+std::string network_setting(std::uint64_t field, std::uint64_t value) {
+  using n = pb::Network;
+  if (field == n::kNatFieldNumber) return value != 0 ? "NAT to on" : "NAT to off";
+  return (field == n::kDnsFieldNumber        ? "DNS servers"
+          : field == n::kReservedFieldNumber ? "reserved addresses"
+                                             : "tenants") +
+         std::string{value == 0 ? " to none" : ""};
+}
+
+std::string network_settings_text(const reason& why) {
+  std::string out = why.names().empty() ? "" : " subnet to " + quote(why.names(0));
+  for (int i = 2; i + 1 < why.n_size(); i += 2)
+    out += (out.empty() ? " " : ", ") + network_setting(why.n(i), why.n(i + 1));
+  return out.empty() ? " settings" : out;
+}
+
+/// As the flags that give them.
+std::string settings_text(const reason& why) {
+  if (number_of(why, 0) == cmd::kNetworkSet) return network_settings_text(why);
+  const auto one = number_of(why, 0) == cmd::kQuotaSet ? quota_setting : cluster_setting;
+  std::string out;
+  for (int i = 2; i + 1 < why.n_size(); i += 2) out += " " + one(why.n(i), why.n(i + 1));
+  return out;
+}
+
+/// "memory from 1 GiB to 2 GiB", "labels". `field` is one of pb::VmSpec.
+std::string change_text(std::uint64_t field, std::uint64_t from, std::uint64_t to) {
+  using s = pb::VmSpec;
+  const auto amounts = [&](const std::string& unit) {
+    return " from " + std::to_string(from) + unit + " to " + std::to_string(to) + unit;
+  };
+  const auto number = static_cast<int>(std::min<std::uint64_t>(field, INT32_MAX));
+  switch (number) {
+    case s::kMemoryBytesFieldNumber:
+      return "memory from " + size_text(from) + " to " + size_text(to);
+    case s::kStopTimeoutSecondsFieldNumber:
+      return "stop timeout" + amounts(" s");
+    case s::kCopyLagSecondsFieldNumber:
+      return "copy lag" + amounts(" s");
+    case s::kQemuFieldNumber:
+      return "boot settings";
+    case s::kProcessFieldNumber:
+      return "command or variables";
+    case s::kRestartFieldNumber:
+      return "restart policy";
+    case s::kFirstBootFieldNumber:
+      return "first-boot settings";
+    case s::kNicsFieldNumber:
+      return "networks";
+    case s::kCdromsFieldNumber:
+      return "CDs";
+    case s::kCdromFirstFieldNumber:
+      return "boot order";
+    case s::kIoFieldNumber:
+      return "disk limits";
+    case s::kPublishFieldNumber:
+      return "published ports";
+    case s::kAfterFieldNumber:
+      return "start order";
+    case s::kTpmFieldNumber:
+      return "whether it has a TPM";
+    case s::kNewTpmFieldNumber:
+      return "whether its TPM is to be replaced";
+    case s::kOnHostStopFieldNumber:
+      return "what happens when its host shuts down";
+    case s::kTtlSecondsFieldNumber:
+      return to == 0 ? "time to live to none" : "time to live to " + std::to_string(to) + " s";
+    case s::kOnExitFieldNumber:
+      return "what happens when it ends";
+    case s::kHealthFieldNumber:
+      return "health check";
+    default:
+      const auto* known = s::descriptor()->FindFieldByNumber(number);
+      auto name = known != nullptr ? known->name() : "setting " + std::to_string(field);
+      std::ranges::replace(name, '_', ' ');
+      return from == to ? name : name + amounts("");
+  }
+}
+
+/// Its numbers are in threes: the field, what it was, what it is. Below level 2 it has none.
+std::string changes_text(const reason& why) {
+  std::string out = "changed";
+  for (int i = 0; i + 2 < why.n_size(); i += 3)
+    out += (i == 0 ? " " : ", ") + change_text(why.n(i), why.n(i + 1), why.n(i + 2));
+  return out;
+}
+
+std::string filled_in(std::string_view text, const reason& why) {
+  std::string out;
+  for (const char c : text) {
+    if (c == '$')
+      out += name_text(name_of(why, 0));
+    else if (c == '#')
+      out += size_text(number_of(why, 2));
+    else if (c == '%')
+      out += role_text(number_of(why, 2));
+    else if (c == '&')
+      out += settings_text(why);
+    else
+      out += c;
+  }
+  return out;
+}
+
+/// " is viewer in shop, and that takes an operator"
+std::string lack_text(const reason& lack) {
+  const auto has = number_of(lack, 0);
+  const auto takes = number_of(lack, 1);
+  const auto& tenant = name_of(lack, 0);
+  return (has == pb::ROLE_NONE ? "has no role" : "is " + role_text(has)) +
+         (tenant.empty() ? "" : " in " + name_text(tenant)) + ", and that takes " +
+         (takes <= pb::ROLE_VIEWER ? "a " : "an ") + role_text(takes);
+}
+
+std::string failure_text(std::uint32_t number) {
+  if (number >= static_cast<std::uint32_t>(errc_count)) return "error " + std::to_string(number);
+  switch (const auto code = static_cast<errc>(number)) {
+    case errc::invalid_argument:
+      return "the command is not valid";
+    case errc::not_found:
+      return "not found";
+    case errc::already_exists:
+      return "the name is taken";
+    case errc::quota_exceeded:
+      return "a quota or a limit is reached";
+    case errc::unplaceable:
+      return "no node can take it";
+    case errc::invalid_state:
+      return "its state does not allow that";
+    case errc::conflict:
+      return "it conflicts with something else";
+    case errc::permission_denied:
+      return "not allowed";
+    default:
+      return std::string{to_string(code)};
+  }
+}
+
+std::string not_done_text(const pb::Event& event, const namer& names) {
+  const auto& why = event.why();
+  const auto* is = wording_of(why);
+  const auto asked = is != nullptr && !is->asked.empty() ? filled_in(is->asked, why)
+                     : why.code() == reason::COMMAND ? "carry out `" + command_name(why, ' ') + "`"
+                                                     : "do this: " + say(why, limits::level, names);
+  if (event.error() != static_cast<std::uint32_t>(errc::permission_denied))
+    return "could not " + asked + ": " + failure_text(event.error());
+  if (why.because().code() != reason::LACKS_ROLE) return "refused to " + asked + ": not allowed";
+  const auto& name = event.who().name();
+  return "refused to " + asked + ": " + (name.empty() ? "the client" : name_text(name)) + " " +
+         lack_text(why.because());
+}
+
+/// "web", "disk shop/data", "node 2"
+std::string subject_text(const pb::Event& event, const voice& v) {
+  const auto& noun = event.noun();
+  if (noun == "node") return v.node(event.node());
+  if (event.name().empty()) return noun;
+  const bool is_of_tenant = (noun == "vm" || noun == "disk") && !event.tenant().empty() &&
+                            event.tenant() != default_tenant;
+  return (noun == "vm" ? "" : noun + " ") + (is_of_tenant ? name_text(event.tenant()) + "/" : "") +
+         (std::ranges::all_of(event.name(), [](char c) { return c > ' ' && c < 0x7f; })
+              ? event.name()
+              : quote(event.name()));
+}
+
+}  // namespace
+
+bool has_sentence(int command) {
+  return std::ranges::find(command_rows, command, &command_row::field) != command_rows.end();
+}
+
+std::string of_event(const voice& v, const reason& why) {
+  const auto first = number_of(why, 0);
+  const auto* is = wording_of(why);
+  switch (why.code()) {
+    case reason::COMMAND:
+      return is != nullptr ? filled_in(is->done, why)
+                           : "`" + command_name(why, ' ') + "` was carried out";
+    case reason::CHANGED:
+      return changes_text(why);
+    case reason::LACKS_ROLE:
+      return lack_text(why);
+    case reason::MORE_EVENTS:
+      return "and " + std::to_string(first) + " more at this index, which are not kept";
+    case reason::NODE_RAN_FULL:
+      return first == 0 ? std::string{is->done} : "its data directory cannot be written";
+    case reason::NODE_WAS_ADDED:
+    case reason::NODE_HAS_ADDRESS:
+    case reason::NODE_CAME_UP:
+    case reason::NODE_RESTARTED:  // a node's own words, at the end
+      return std::string{is->done.substr(0, is->done.size() - 1)} + name_of(why, 0);
+    case reason::CLUSTER_RECOVERED:
+    case reason::CLUSTER_RESTORED:
+      return std::string{is->done} + " on " + v.node(first) + ", as it was at index " +
+             std::to_string(number_of(why, 1));
+    case reason::CLUSTER_HAS_LEVEL:
+      return "is at level " + std::to_string(first) +
+             (first == 2 ? ": events are kept, and --priority decides which VMs start first" : "");
+    default:
+      return is == nullptr ? std::string{} : filled_in(is->done, why);
+  }
+}
+
+std::string say_times(const reason& why, std::uint32_t times, const namer& names) {
+  auto text = say(why, limits::level, names);
+  if (times > 1) text += " [" + std::to_string(times) + " times]";
+  return text;
+}
+
+std::string kind_of(const pb::Event& event) {
+  const auto& why = event.why();
+  if (const auto* is = wording_of(why)) return std::string{is->kind};
+  if (why.code() == reason::COMMAND) return command_name(why, '.');
+  std::string code = reason::Code_Name(why.code());
+  if (code.empty()) code = "reason_" + std::to_string(why.code());
+  for (auto& c : code)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  if (code.starts_with(event.noun() + "_")) code.erase(0, event.noun().size() + 1);
+  return event.noun() + "." + code;
+}
+
+std::vector<std::string> known_kinds() {
+  std::set<std::string> all{"events.gap"};
+  for (const auto& row : command_rows) all.emplace(row.is.kind);
+  const auto& codes = *reason::Code_descriptor();
+  for (int i = 0; i < codes.value_count(); ++i) {
+    pb::Event event;
+    event.set_noun(codes.value(i)->name().starts_with("TASK_") ? "task" : "vm");
+    event.mutable_why()->set_code(static_cast<reason::Code>(codes.value(i)->number()));
+    if (event.why().code() != reason::COMMAND) all.insert(kind_of(event));
+  }
+  for (const auto& kind : std::vector(all.begin(), all.end()))
+    all.insert(kind.substr(0, kind.find('.')));
+  return {all.begin(), all.end()};
+}
+
+void put_words(pb::Event& event, const namer& names) {
+  event.set_kind(kind_of(event));
+  const auto subject = subject_text(event, voice{limits::level, names});
+  const auto what = event.error() != 0 ? not_done_text(event, names)
+                                       : say_times(event.why(), event.times(), names);
+  event.set_text(subject.empty() ? what : subject + ": " + what);
+}
+
+}  // namespace blixard::words

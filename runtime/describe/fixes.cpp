@@ -1,0 +1,186 @@
+#include "runtime/describe/fixes.hpp"
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/describe/text.hpp"
+
+namespace blixard::words {
+namespace {
+
+/// What a fix is about: its node, and what stands against that one.
+struct obstacle {
+  const reason& why;
+  std::uint64_t id;
+  bool is_home;  // the VM's disk is there: no other node helps
+  std::string node;
+  const voice& v;
+};
+
+std::string state_fix(const obstacle& o) {
+  const std::string id = o.v.called(o.id);
+  const std::string again = "let " + o.node + " join again";
+  const auto joins = [&] {
+    return o.v.level == 0 ? again
+                          : again + ": `cluster join " + std::to_string(o.id) + " HOST:PORT`";
+  };
+  if (o.why.code() == reason::NODE_LEAVES) return joins();
+  switch (static_cast<pb::NodeState>(number_of(o.why, 0))) {
+    case pb::NODE_CORDONED:
+      return o.v.level == 0 ? "uncordon " + o.node : "`node uncordon " + id + "`";
+    case pb::NODE_JOINING:
+      return "wait until " + o.node + " has registered";
+    case pb::NODE_DRAINING:
+      return o.v.level < codes_level ? "stop draining " + o.node : "`node undrain " + id + "`";
+    case pb::NODE_LEFT:
+      return joins();
+    case pb::NODE_DISK_FULL:
+      return "free space on the disk with the data directory of " + o.node;
+    case pb::NODE_DOWN:
+    case pb::NODE_READY:
+    case pb::NodeState_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::NodeState_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return "bring " + o.node + " back";
+}
+
+std::string amount_fix(const obstacle& o) {
+  const auto need = number_of(o.why, 0);
+  const auto free = number_of(o.why, 1);
+  const bool has_it = need <= number_of(o.why, 2);
+  const auto make_room = [&] { return "free " + amount(o.why, need - free) + " on " + o.node; };
+  if (o.is_home)
+    return has_it ? make_room() : "give " + o.node + " at least " + amount(o.why, need);
+  std::string out = has_it ? make_room() : "add a node with at least " + amount(o.why, need);
+  if (free > 0) out += " or ask for at most " + amount(o.why, free);
+  return out;
+}
+
+std::string label_fix(const obstacle& o) {
+  const std::string instead = " or drop that constraint";
+  if (o.v.level == 0) return "give " + o.node + " " + wanted_label(o.why) + instead;
+  const bool any_value = number_of(o.why, 0) != 0;
+  const bool must_lack = number_of(o.why, 1) != 0;
+  return "start " + o.node + (must_lack ? " without" : " with") + " --label " + name_of(o.why, 0) +
+         "=" + (any_value ? "..." : name_of(o.why, 1)) + instead;
+}
+
+std::string pin_fix(const obstacle& o) {
+  const std::string pinned = o.v.called(number_of(o.why, 0));
+  if (o.v.level == 0) return "pin the VM to " + o.node + " instead of node " + pinned;
+  return "create it with --node " + o.v.called(o.id) + " instead of --node " + pinned;
+}
+
+std::string fix_of(const obstacle& o) {
+  switch (o.why.code()) {
+    case reason::PINNED:
+      return pin_fix(o);
+    case reason::NAMES_NO_NODE:
+      return "name " + o.node + " as the node to run on";
+    case reason::NODE_STATE:
+    case reason::NODE_LEAVES:
+      return state_fix(o);
+    case reason::NODE_STOPS:
+      return "wait until " + o.node + " is back";
+    case reason::READ_ONLY:
+      return "let " + o.node + " write its data directory";
+    case reason::LACKS_BACKEND:
+      return "start " + o.node + " with --backend " +
+             (name_of(o.why, 0) == backend_name(pb::BACKEND_AUTO) ? "qemu" : name_of(o.why, 0));
+    case reason::LACKS_FIRMWARE:
+      return "install the package ovmf on " + o.node + " and restart Blixard there";
+    case reason::LACKS_GUEST:
+      return "run `BLIXARD_GUEST_DIR=" + name_of(o.why, 0) + " blixard guest` on " + o.node +
+             " or give the VM a --disk-image";
+    case reason::LACKS_CPU:
+      return "ask for --cpu " + (name_of(o.why, 1).empty() ? "auto" : name_of(o.why, 1)) +
+             " instead, which " + o.node + " has";
+    case reason::LACKS_SWTPM:
+      return "install the package swtpm on " + o.node + " and restart the node";
+    case reason::LACKS_LABEL:
+      return label_fix(o);
+    case reason::LACKS_VCPUS:
+    case reason::LACKS_MEMORY:
+    case reason::LACKS_DISK:
+      return amount_fix(o);
+    case reason::GROUP_FULL:
+      return "allow " + std::to_string(number_of(o.why, 0) + 1) +
+             " per node of anti-affinity group " + quote(name_of(o.why, 0)) + " or add a node";
+    case reason::PORT_TAKEN:
+      return "forward another port of the host than " + std::to_string(number_of(o.why, 0)) +
+             " or add a node";
+    case reason::LACKS_DEVICE:
+      return "start " + o.node + " with --device " + name_of(o.why, 0) +
+             "=ADDRESS or leave that device out";
+    case reason::DEVICE_TAKEN:
+      return "take device " + quote(name_of(o.why, 0)) + " from the VM that has it on " + o.node;
+    case reason::DISK_ELSEWHERE:
+      return "bring " + node_names(o.why.n(), o.v.names) + " back";
+    default:
+      return "see to it that " + o.node + " does not say: " + o.v.say(o.why);
+  }
+}
+
+/// What the VM's owner may say where no node that has its disk is there.
+std::string do_without(const reason& fix) {
+  std::string out = "start it elsewhere without what is there: `vm start " + name_of(fix, 0);
+  if (name_of(fix, 1) != default_tenant) out += " --tenant " + name_of(fix, 1);
+  return out + " --accept-loss`";
+}
+
+std::string say_fix(const voice& v, const reason& fix) {
+  switch (fix.code()) {
+    case reason::ADD_NODE:
+      return "add a node: none is registered";
+    case reason::PIN_TO_KNOWN:
+      return "pin the VM to a node of the cluster: " + v.node(number_of(fix, 0)) + " is not known";
+    case reason::DO_WITHOUT:
+      return do_without(fix);
+    case reason::FIX: {
+      const auto id = number_of(fix, 0);
+      return fix_of({fix.because(), id, number_of(fix, 1) != 0, v.node(id), v});
+    }
+    default:
+      return v.say(fix);
+  }
+}
+
+}  // namespace
+
+std::uint64_t number_of(const reason& why, int i) noexcept {
+  return i < why.n_size() ? why.n(i) : 0;
+}
+
+const std::string& name_of(const reason& why, int i) noexcept {
+  static const std::string none;
+  return i < why.names_size() ? why.names(i) : none;
+}
+
+std::string wanted_label(const reason& why) {
+  const bool any_value = number_of(why, 0) != 0;
+  const auto what = any_value ? name_of(why, 0) : name_of(why, 0) + "=" + name_of(why, 1);
+  return (number_of(why, 1) != 0 ? "no label " : "label ") + what;
+}
+
+std::string plain_amount(const reason& why, std::uint64_t n) {
+  if (why.code() != reason::LACKS_VCPUS) return size_text(n);
+  return std::to_string(n) + (n == 1 ? " vcpu" : " vcpus");
+}
+
+std::string amount(const reason& why, std::uint64_t n) {
+  const auto* what = why.code() == reason::LACKS_MEMORY ? " memory"
+                     : why.code() == reason::LACKS_DISK ? " disk"
+                                                        : "";
+  return plain_amount(why, n) + what;
+}
+
+std::string say_fixes(const reasons& fixes, std::uint32_t level, const namer& names) {
+  const voice v{level, names};
+  std::string out;
+  for (const auto& fix : fixes) {
+    if (!out.empty()) out += fix.code() == reason::DO_WITHOUT ? ", or " : ", and ";
+    out += say_fix(v, fix);
+  }
+  return out;
+}
+
+}  // namespace blixard::words

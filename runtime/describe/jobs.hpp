@@ -1,0 +1,13 @@
+// Sentences about VMs that go by themselves.
+#pragma once
+
+#include <string>
+
+#include "messages/schema/reasons.pb.h"
+
+namespace blixard::words {
+
+/// Empty: that reason is about something else. `cause`: its `because`, as a sentence.
+[[nodiscard]] std::string of_jobs(const pb::Why& why, const std::string& cause);
+
+}  // namespace blixard::words

@@ -1,0 +1,13 @@
+// Sentences about a guest's memory that has not gone to another node, or cannot.
+#pragma once
+
+#include <string>
+
+#include "runtime/describe/fixes.hpp"
+
+namespace blixard::words {
+
+/// Empty: that reason is about something else.
+[[nodiscard]] std::string of_memory(const voice& v, const reason& why);
+
+}  // namespace blixard::words

@@ -1,0 +1,54 @@
+#include "runtime/describe/migrations.hpp"
+
+#include <cstdint>
+#include <string>
+
+namespace blixard::words {
+namespace {
+
+std::string tries_text(std::uint64_t n) { return std::to_string(n) + (n == 1 ? " try" : " tries"); }
+
+}  // namespace
+
+std::string of_move(const voice& v, const reason& why, const std::string& cause) {
+  const auto node = [&](int i) { return v.node(number_of(why, i)); };
+  const auto with = [&](const std::string& text) {
+    return cause.empty() ? text : text + ": " + cause;
+  };
+  switch (why.code()) {
+    case reason::COLD_AS_ASKED:
+      return "--cold was given";
+    case reason::COLD_AFTER_FAILURES:
+      return with("moving it live has failed in " + tries_text(number_of(why, 0)));
+    case reason::MOVE_STALLED:
+      return "nothing happened for " + std::to_string(number_of(why, 0) / 1000) + " s";
+    case reason::MEMORY_DIFFERS:
+      return "its memory differed on the two nodes" + (why.said().empty() ? "" : ": " + why.said());
+    case reason::TARGET_IS_AWAY:
+      return node(0) + " is down";
+    case reason::TARGET_COPY_OUT:
+      return "the copy of its disk on " + node(0) + " went out of sync";
+    case reason::MOVED_LIVE:
+      return "moved live from " + node(0) + " to " + node(1) + "; the guest stood still for " +
+             std::to_string(number_of(why, 2)) + " ms" +
+             (number_of(why, 3) == 0 ? "" : ", and its memory was equal on both");
+    case reason::MOVED_WITHOUT:
+      return "moved from " + node(0) + " to " + node(1) +
+             ", but its memory was lost there: it starts anew";
+    case reason::TRY_FAILED:
+      return with("a try to move it live to " + node(0) + " has failed");
+    case reason::MOVE_FAILED:
+      return with("stays on " + node(2) + " after " + tries_text(number_of(why, 1)) +
+                  " to move it live to " + node(0));
+    case reason::MOVES_COLD:
+      return with("moves cold to " + node(0));
+    case reason::TOLD_TO_MOVE_LIVE:
+      return "told to move live to " + node(0);
+    case reason::SENDS_MEMORY:
+      return "its memory goes to " + node(0);
+    default:
+      return {};
+  }
+}
+
+}  // namespace blixard::words

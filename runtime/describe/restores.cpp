@@ -1,0 +1,48 @@
+#include "runtime/describe/restores.hpp"
+
+#include <cstdint>
+
+#include "runtime/base/text/units.hpp"
+#include "runtime/describe/fixes.hpp"
+#include "runtime/describe/text.hpp"
+
+namespace blixard::words {
+
+std::string of_restores(const reason& why, const std::string& cause) {
+  const auto first = number_of(why, 0);
+  const auto backup = [&] {
+    return first == 0 ? std::string{"its backup"}
+                      : "the backup of " + format_utc(static_cast<std::int64_t>(first));
+  };
+  const auto behind = cause.empty() ? "" : ": " + cause;
+  switch (why.code()) {
+    case reason::BACKUP_TEST_PASSED:
+      return backup() + " has passed its test" + behind;
+    case reason::BACKUP_TEST_FAILED:
+      return backup() + " has failed its test" + behind;
+    case reason::BACKUP_NOT_TESTED:
+      return backup() + " could not be tested" + behind;
+    case reason::AGENT_ANSWERED:
+      return "the guest's agent answered";
+    case reason::TEXT_APPEARED:
+      return quote(name_of(why, 0)) + " appeared on the console";
+    case reason::NO_SIGN_OF_LIFE:
+      return "no agent answered and " + quote(name_of(why, 0)) +
+             " did not appear on the console within " + std::to_string(first) + " s";
+    case reason::ENDED_IN_TEST:
+      return "the VM did not come up" + behind;
+    case reason::CAME_FROM_BACKUP:
+      return "restored from " + backup() + " of VM " + quote(name_of(why, 0));
+    default:
+      return {};
+  }
+}
+
+reason reason_of(const pb::BackupTest& test) {
+  const auto code = test.verdict() == pb::BackupTest::PASSED   ? reason::BACKUP_TEST_PASSED
+                    : test.verdict() == pb::BackupTest::FAILED ? reason::BACKUP_TEST_FAILED
+                                                               : reason::BACKUP_NOT_TESTED;
+  return because(make_reason(code, {static_cast<std::uint64_t>(test.taken_ms())}), test.why());
+}
+
+}  // namespace blixard::words

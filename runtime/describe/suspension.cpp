@@ -1,0 +1,41 @@
+#include "runtime/describe/suspension.hpp"
+
+#include "runtime/describe/text.hpp"
+
+namespace blixard::words {
+
+std::string of_suspension(const voice& v, const reason& why, const std::string& cause) {
+  const auto first = number_of(why, 0);
+  const auto with_cause = [&](const std::string& text) {
+    return cause.empty() ? text : text + ": " + cause;
+  };
+  switch (why.code()) {
+    case reason::TOLD_TO_SUSPEND:
+      return "told to suspend";
+    case reason::SAVES_MEMORY:
+      return "its memory is being saved" + (first == 0 ? "" : ": " + size_text(first) + " so far");
+    case reason::SUSPENDED:
+      return "suspended: its memory takes " + size_text(number_of(why, 1)) + " on " + v.node(first);
+    case reason::NOT_SUSPENDED:
+      return with_cause("its memory could not be saved");
+    case reason::WAITS_WITH_MEMORY:
+      return "its memory is on " + v.node(first) + ", which is down" +
+             (number_of(why, 1) == 0 ? "" : ": it resumes when that node is back");
+    case reason::LOADS_MEMORY:
+      return "its memory is being loaded: " + std::to_string(first) + " %";
+    case reason::RESUMED_FROM_MEMORY:
+      return "resumed with its saved memory";
+    case reason::NOT_RESUMED:
+      return with_cause("it could not be resumed, and stays suspended");
+    case reason::MEMORY_DISCARDED:
+      return "its saved memory is discarded";
+    case reason::MEMORY_LOST:
+      return with_cause("its saved memory is lost, so its guest boots as after a power cut");
+    case reason::MEMORY_NOT_THERE:
+      return v.node(first) + " has no file of it";
+    default:
+      return {};
+  }
+}
+
+}  // namespace blixard::words

@@ -1,0 +1,138 @@
+#include "runtime/describe/tasks.hpp"
+
+#include <string>
+
+#include "runtime/base/text/names.hpp"
+
+namespace blixard::words {
+namespace {
+
+/// "web", "shop/web".
+std::string with_tenant(const std::string& tenant, const std::string& name) {
+  return tenant.empty() || tenant == default_tenant ? name : tenant + "/" + name;
+}
+
+std::string title_of(const voice& v, const pb::Task& task) {
+  const auto subject = with_tenant(task.tenant(), task.vm().empty() ? task.name() : task.vm());
+  switch (task.kind()) {
+    case pb::Task::DRAIN:
+      return (task.back() ? "bring VMs back to " : "drain ") + v.node(task.node());
+    case pb::Task::MOVE:
+      return "move " + subject + " to " + v.node(task.to());
+    case pb::Task::COPY:
+      return "copy of " + subject + " for " + v.node(task.to());
+    case pb::Task::VERIFY:
+      return "disk verify " + subject;
+    case pb::Task::SUSPEND:
+      return "suspend " + subject;
+    case pb::Task::RESUME:
+      return "resume " + subject;
+    case pb::Task::IMAGE:
+      return "image add " + task.name();
+    case pb::Task::SNAPSHOT:  // "web@before" names its VM itself
+      return "snapshot " + task.name() +
+             (task.name().find('@') == std::string::npos ? " of " + subject : "");
+    case pb::Task::BACKUP:
+      return "backup of " + subject;
+    case pb::Task::RESTORE:
+      return "restore of " + subject;
+    case pb::Task::IMPORT:
+      return "import of " + subject;
+    case pb::Task::BACKUP_TEST:
+      return "test of the backup of " + subject;
+    case pb::Task::CLUSTER_BACKUP:
+      return "cluster backup";
+    default:
+      return "a task of kind " + std::to_string(task.kind());
+  }
+}
+
+/// The other way round than about().
+std::string title_in(const voice& v, const reason& why) {
+  pb::Task task;
+  const auto kind = number_of(why, 1);
+  if (kind <= pb::Task::Kind_MAX) task.set_kind(static_cast<pb::Task::Kind>(kind));
+  task.set_node(number_of(why, 2));
+  task.set_back(number_of(why, 3) != 0);
+  task.set_tenant(name_of(why, 0));
+  task.set_name(name_of(why, 1));
+  task.set_vm(name_of(why, 2));
+  return title_of(v, task);
+}
+
+const char* bound_text(std::uint64_t how) {
+  if (how == 0) return "is pinned to the node";
+  if (how == 3) return "is suspended on the node";
+  return how == 1 ? "has a disk that cannot be copied to another node"
+                  : "is stopped, and only this node has its disk";
+}
+
+}  // namespace
+
+reason about(const pb::Task& task, reason::Code what) {
+  auto out = make_reason(what, {task.id(), static_cast<std::uint64_t>(task.kind()), task.node()},
+                         {task.tenant(), task.name(), task.vm()});
+  if (task.back()) out.add_n(1);
+  return out;
+}
+
+void put_words(pb::Task& task, const namer& names) {
+  const voice v{limits::level, names};
+  task.set_what(title_of(v, task));
+  for (const auto& why : task.waits())
+    task.add_waiting(why.code() == reason::NODE_SILENT
+                         ? v.node(number_of(why, 0)) + " is unreachable"
+                         : v.say(why));
+}
+
+std::string of_task(const voice& v, const reason& why, const std::string& cause) {
+  const auto node = [&] { return v.node(number_of(why, 0)); };
+  const auto became = [&](const char* what) {
+    return title_in(v, why) + what + (cause.empty() ? "" : ": " + cause);
+  };
+  switch (why.code()) {
+    case reason::WAITS_FOR_VM:
+      return with_tenant(name_of(why, 0), name_of(why, 1)) + " " +
+             (why.because().code() == reason::DISK_AWAY ? "cannot start: its disk is on the node"
+                                                        : cause);
+    case reason::WAITS_FOR_DISK:
+      return "disk " + with_tenant(name_of(why, 0), name_of(why, 1)) + " has a copy on the node";
+    case reason::IS_MOVING:
+      return "moves to " + node();
+    case reason::IS_BOUND:
+      return bound_text(number_of(why, 0));
+    case reason::FITS_NOWHERE:
+      return "fits on no other node";
+    case reason::HAS_ITS_TURN:
+      return "waits for its turn";
+    case reason::LACKS_COPY:
+      return node() + " has only part of the disk";
+    case reason::IS_ENDING:
+      return "shuts down on " + node();
+    case reason::COPY_IS_HERE:
+      return std::string{"has a copy of its disk on the node"} +
+             (number_of(why, 0) == 0 ? "" : ", which moves only while the VM runs");
+    case reason::DOES_NOT_RUN:
+      return "the VM does not run; this goes on when it does";
+    case reason::TASK_BEGUN:
+      return became(" has begun");
+    case reason::TASK_DONE:
+      return became(" is done");
+    case reason::TASK_FAILED:
+      return became(" has failed");
+    case reason::TASK_CANCELLED:
+      return became(" was cancelled");
+    case reason::TASK_TO_STOP:
+      return became(" is told to stop");
+    case reason::NODE_BEGAN_ANEW:
+      return node() + " was started again";
+    case reason::MOVE_CANCELLED:
+      return "its move was cancelled: it stays on " + node();
+    case reason::CLUSTER_IS_NEW:
+      return "the cluster was recovered or restored";
+    default:
+      return {};
+  }
+}
+
+}  // namespace blixard::words

@@ -1,0 +1,13 @@
+// Sentences about the TPM of a VM, and about Windows.
+#pragma once
+
+#include <string>
+
+#include "runtime/describe/fixes.hpp"
+
+namespace blixard::words {
+
+/// Empty: it is about something else.
+[[nodiscard]] std::string of_tpm_and_windows(const reason& why);
+
+}  // namespace blixard::words

@@ -1,0 +1,50 @@
+#include "runtime/describe/warm.hpp"
+
+namespace blixard::words {
+
+std::string of_warm_start(const voice& v, const reason& why, const std::string& cause) {
+  const auto name = [&](int place) { return name_of(why, place); };
+  const auto and_then = [](const std::string& text, const std::string& more) {
+    return more.empty() ? text : text + ": " + more;
+  };
+  switch (why.code()) {
+    case reason::BEGAN_WARM:
+      return (number_of(why, 0) == 0 ? "started warm, from the memory of snapshot "
+                                     : "continued from the memory of snapshot ") +
+             name(0);
+    case reason::BEGINS_COLD:
+      return and_then("starts cold, without the memory of snapshot " + name(0), cause);
+    case reason::WARM_NOT_WANTED:
+      return "--cold was given";
+    case reason::WARM_SPEC_DIFFERS: {
+      std::string what;
+      for (const auto& one : why.names()) what += (what.empty() ? "" : ", ") + one;
+      return "the VM differs from the saved one in " + what;
+    }
+    case reason::WARM_HOST_DIFFERS:
+      return "it was saved with " + name(0) + " " + name(1) + ", and " + v.node(number_of(why, 0)) +
+             " has " + (name(2).empty() ? "another" : name(2));
+    case reason::WARM_FILE_DAMAGED:
+      return "the memory file was damaged on " + v.node(number_of(why, 0)) +
+             ", and no node that is up has a good one";
+    case reason::WARM_FILE_AWAY:
+      return and_then("the memory file could not be fetched", why.said());
+    case reason::WARM_DISK_USED:
+      return "its disks may have been written since";
+    case reason::WARM_NOT_TRIED:
+      return "its node did not try it";
+    case reason::WARM_SAID:
+      return why.said().empty() ? "it could not be loaded" : why.said();
+    case reason::WARM_OF_OTHER_TENANT:
+      return "a memory has its guest's secrets, and is only for VMs of the same tenant";
+    case reason::WARM_IS_GONE:
+      return "the snapshot has been deleted";
+    case reason::WARM_NOT_COPIED:
+      return and_then("that memory can be resumed, but not copied",
+                      cause.empty() ? "its guest had no agent" : cause);
+    default:
+      return {};
+  }
+}
+
+}  // namespace blixard::words

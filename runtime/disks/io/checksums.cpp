@@ -1,0 +1,57 @@
+#include "runtime/disks/io/checksums.hpp"
+
+#include <unistd.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+
+#include "messages/check.hpp"
+#include "runtime/disks/io/files.hpp"
+
+namespace blixard::disks {
+namespace {
+
+checksum checksum_of(std::span<const std::byte> bytes) {
+  XXH128_canonical_t sum;
+  XXH128_canonicalFromHash(&sum, XXH3_128bits(bytes.data(), bytes.size()));
+  checksum out;
+  static_assert(sizeof sum.digest == sizeof out);
+  std::memcpy(out.data(), sum.digest, sizeof out);
+  return out;
+}
+
+}  // namespace
+
+std::uint64_t next_data(int fd, std::uint64_t offset) noexcept {
+  const auto at = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
+  if (at >= 0) return static_cast<std::uint64_t>(at);
+  return errno == ENXIO ? UINT64_MAX : offset;  // a file system that cannot say has data only
+}
+
+tl::expected<void, error> checksums_of(int fd, std::uint64_t offset, std::uint64_t length,
+                                       std::span<checksum> out, std::span<std::byte> scratch) {
+  CHECK_GE(scratch.size(), range_bytes);
+  CHECK_EQ(out.size(), ranges_in(length));
+  static const std::array<std::byte, range_bytes> nothing{};
+  static const checksum of_hole = checksum_of(nothing);
+  std::uint64_t data = next_data(fd, offset);
+  for (auto& sum : out) {
+    const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, range_bytes));
+    if (data < offset) data = next_data(fd, offset);
+    if (data >= offset + size) {
+      sum = size == range_bytes ? of_hole : checksum_of(std::span{nothing}.first(size));
+    } else {
+      if (auto ok = read_at(fd, offset, scratch.first(size)); !ok) return ok;
+      sum = checksum_of(scratch.first(size));
+    }
+    offset += size;
+    length -= size;
+  }
+  return {};
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,256 @@
+#include "runtime/disks/io/detached_replicator.hpp"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <optional>
+#include <utility>
+
+#include "messages/uuid.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/io/link.hpp"
+#include "runtime/disks/io/replica_file.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/replication/detached.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr std::uint64_t batch_bytes = 64 * range_bytes;  // compared at a time
+constexpr std::uint64_t silence_ms = 15'000;
+constexpr int look_every_ms = 200;  // whether it is to be given up
+
+/// The disk here, and the connection to the copy.
+class copier {
+ public:
+  copier(const writer_facts& who, std::string folder, const std::atomic<bool>& give_up)
+      : folder_(std::move(folder)), give_up_(give_up), to_(who, scratch_) {
+    if (who.tls) scratch_.make();
+  }
+
+  /// `mark`: of the disk here.
+  tl::expected<void, error> run(const resting_copies::task& t, const unique_fd& data,
+                                std::uint64_t bytes, copies::stamp mark) {
+    if (auto ok = to_.dial(t.to, t.address, t.generation); !ok) return ok;
+    if (auto ok = until([this] { return to_.now() == link::state::ready; }); !ok) return ok;
+    if (auto ok = stamp({t.generation + 1, copies::stamp::word::mixture}); !ok) return ok;
+    for (std::uint64_t at = 0; at < bytes; at += batch_bytes)
+      if (auto ok = bring_up(data.get(), at, std::min(batch_bytes, bytes - at)); !ok) return ok;
+    if (mark.is != copies::stamp::word::whole) {  // nobody has ever said anything of it
+      mark = {.generation = t.generation, .is = copies::stamp::word::whole};
+      if (auto ok = write_stamp(folder_, mark); !ok) return ok;
+    }
+    return stamp(mark);
+  }
+
+ private:
+  /// Sends, and hears what comes, until that is so.
+  template <class F>
+  tl::expected<void, error> until(F&& is_so) {
+    for (auto heard_ms = monotonic_ms(); !is_so();) {
+      if (give_up_) return tl::unexpected(make_error(errc::cancelled, "it is not wanted any more"));
+      if (monotonic_ms() - heard_ms > silence_ms)
+        return tl::unexpected(make_error(errc::timeout, "it does not answer"));
+      if (to_.wants_flush())
+        if (auto ok = to_.flush(); !ok) return ok;
+      pollfd one{to_.fd(), to_.events(), 0};
+      if (::poll(&one, 1, look_every_ms) <= 0) continue;
+      if (auto ok = to_.turn(); !ok) return ok;
+      heard_ms = monotonic_ms();
+      if (auto ok = hear(); !ok) return ok;
+    }
+    return {};
+  }
+
+  tl::expected<void, error> hear() {
+    while (to_.now() == link::state::ready) {
+      const auto next = to_.next();
+      if (!next) return tl::unexpected(next.error());
+      if (!*next) break;
+      const auto& [head, body] = **next;
+      if (head.what == verb::alive) continue;
+      if (head.result != errc::ok)
+        return tl::unexpected(make_error(
+            head.result, std::string{reinterpret_cast<const char*>(body.data()), body.size()}));
+      if (head.what == verb::checksums && body.size() == there_.size() * checksum_bytes)
+        std::memcpy(there_.data(), body.data(), body.size());
+      --owed_;
+    }
+    return {};
+  }
+
+  void send(const message& m, slice body = {}) {
+    ++owed_;
+    to_.send(m, std::move(body));
+  }
+  tl::expected<void, error> answered() {
+    return until([this] { return owed_ == 0; });
+  }
+
+  tl::expected<void, error> stamp(const copies::stamp& mark) {
+    send({.what = verb::stamp, .offset = mark.generation, .length = told_with(mark)});
+    return answered();
+  }
+
+  tl::expected<void, error> bring_up(int fd, std::uint64_t at, std::uint64_t length) {
+    std::vector<checksum> here(ranges_in(length));
+    there_.assign(here.size(), {});
+    send({.what = verb::checksums, .offset = at, .length = length});
+    if (auto ok = checksums_of(fd, at, length, here, range_); !ok) return ok;
+    if (auto ok = answered(); !ok) return ok;
+    for (std::size_t i = 0; i < here.size(); ++i) {
+      if (here[i] == there_[i]) continue;
+      const auto from = at + i * range_bytes;
+      const auto size = std::min<std::uint64_t>(range_bytes, at + length - from);
+      if (next_data(fd, from) >= from + size) {
+        send({.what = verb::zeroes, .offset = from, .length = size});
+        continue;
+      }
+      auto bytes = buffer::make(size);
+      if (auto ok = read_at(fd, from, {bytes->data(), size}); !ok) return ok;
+      const auto* begin = bytes->data();
+      send({.what = verb::write, .offset = from}, slice{std::move(bytes), begin, size});
+    }
+    return answered();
+  }
+
+  const std::string folder_;
+  const std::atomic<bool>& give_up_;
+  net::tls_scratch scratch_;
+  link to_;
+  std::size_t owed_ = 0;
+  std::vector<checksum> there_;
+  std::vector<std::byte> range_ = std::vector<std::byte>(range_bytes);
+};
+
+}  // namespace
+
+resting_copies::~resting_copies() { stop(); }
+
+void resting_copies::stop() {
+  {
+    const std::scoped_lock lock{mutex_};
+    stopping_ = give_up_ = true;
+  }
+  changed_.notify_all();
+  if (thread_.joinable()) thread_.join();
+}
+
+bool resting_copies::is_wanted(const task& t) const {
+  return std::ranges::find(wanted_, t) != wanted_.end();
+}
+
+void resting_copies::set(cluster_id cluster, std::vector<task> all) {
+  {
+    const std::scoped_lock lock{mutex_};
+    cluster_ = cluster;
+    wanted_ = std::move(all);
+    std::erase_if(finished_, [this](const task& t) { return !is_wanted(t); });
+    std::erase_if(noted_, [this](const auto& n) {
+      return std::ranges::find(wanted_, n.first, &task::key) == wanted_.end();
+    });
+    const auto is_copied = [this](const task& t) { return t.disk == copied_; };
+    if (!copied_.empty() && std::ranges::none_of(wanted_, is_copied)) give_up_ = true;
+    if (!wanted_.empty() && !stopping_ && !thread_.joinable())
+      thread_ = std::thread{[this] { run(); }};
+  }
+  changed_.notify_all();
+}
+
+void resting_copies::release(const std::string& disk) {
+  std::unique_lock lock{mutex_};
+  std::erase_if(wanted_, [&](const task& t) { return t.disk == disk; });
+  if (copied_ != disk) return;
+  give_up_ = true;
+  changed_.wait(lock, [&] { return copied_ != disk; });
+}
+
+void resting_copies::run() {
+  std::unique_lock lock{mutex_};
+  const auto is_due = [this](const task& t) {
+    return std::ranges::find(finished_, t) == finished_.end();
+  };
+  while (!stopping_) {
+    const auto next = std::ranges::find_if(wanted_, is_due);
+    if (next == wanted_.end()) {
+      changed_.wait(lock);
+      continue;
+    }
+    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): it is used without the lock
+    const task now = *next;
+    copied_ = now.disk;
+    give_up_ = false;
+    lock.unlock();
+    const auto done = copy(now);
+    if (done) settings_.done(now);
+    lock.lock();
+    copied_.clear();
+    changed_.notify_all();
+    if (done) {
+      if (is_wanted(now)) finished_.push_back(now);
+      continue;
+    }
+    if (done.error().code != errc::cancelled) note_failure(now, done.error().message);
+    // Another one may have more luck meanwhile.
+    if (const auto same = std::ranges::find(wanted_, now); same != wanted_.end())
+      std::rotate(same, same + 1, wanted_.end());
+    changed_.wait_for(lock, settings_.again, [this] { return stopping_; });
+  }
+}
+
+/// Once, however often it is tried. Precondition: mutex_ is held.
+void resting_copies::note_failure(const task& t, const std::string& why) {
+  auto text = t.to ? "no copy of disk " + t.key + " for node " + to_string(t.to) + " yet: " + why
+                   : "disk " + t.key + ": " + why;
+  auto& last = noted_[t.key];
+  if (text == last) return;
+  settings_.note(text);
+  last = std::move(text);
+}
+
+tl::unexpected<error> resting_copies::refuse(const task& t, const char* why) const {
+  settings_.unfit(t);
+  return tl::unexpected(make_error(errc::invalid_state, why));
+}
+
+tl::expected<void, error> resting_copies::copy(const task& t) {
+  const auto folder = folder_of(settings_.data_dir, t.disk);
+  const auto path = folder + "/data";
+  if (t.fresh_bytes != 0 && ::access(path.c_str(), F_OK) != 0)
+    if (const auto made = copy_file::open(settings_.data_dir, t.disk, t.fresh_bytes, {}); !made)
+      return tl::unexpected(made.error());
+  const unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!data && errno == ENOENT) return refuse(t, "the disk is no longer on this node");
+  struct stat info {};
+  if (!data || ::fstat(data.get(), &info) != 0)
+    return tl::unexpected(system_error("cannot open " + path));
+  const auto held = t.to ? lock_copy(folder) : tl::expected<unique_fd, error>{};
+  if (!held) return tl::unexpected(held.error());
+  const auto mark = read_stamp(folder);
+  if (const auto* why = copies::why_unfit(mark, t.stamp); why != nullptr) return refuse(t, why);
+  if (!t.to) return {};
+  const auto owner = owner_in(folder);
+  if (!owner) return tl::unexpected(owner.error());
+  const auto bytes = static_cast<std::uint64_t>(info.st_size);
+  writer_facts who;
+  who.self = settings_.self;
+  {
+    const std::scoped_lock lock{mutex_};
+    who.cluster = cluster_;
+  }
+  who.tls = settings_.tls;
+  who.disks.push_back({uuid_of(t.disk), bytes});
+  who.owner = *owner;
+  return copier{who, folder, give_up_}.run(t, data, bytes, mark);
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,91 @@
+#include "runtime/disks/io/local_jobs.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/io/stamp.hpp"
+
+namespace blixard::disks {
+
+local_jobs::local_jobs(const std::vector<file>& files, const layout& where,
+                       std::function<void(local_result)> done)
+    : files_(files),
+      where_(where),
+      done_(std::move(done)),
+      scratch_(range_bytes),
+      worker_([this](local_job& job) { carry_out(job); }) {}
+
+void local_jobs::carry_out(const local_job& job) {
+  local_result r;
+  r.number = job.number;
+  tl::expected<void, error> done;
+  switch (job.what) {
+    case local_job::kind::compare:
+      done = compare(job, r);
+      break;
+    case local_job::kind::copy:
+      where_.for_each_place(job.ranges, [&](const place& p, std::uint32_t) {
+        if (done) done = copy(p, r);
+      });
+      break;
+    case local_job::kind::stamp:
+      done = stamp(job.mark);
+      break;
+  }
+  if (!done) r.failure = done.error();
+  done_(std::move(r));
+}
+
+tl::expected<void, error> local_jobs::compare(const local_job& job, local_result& to) {
+  tl::expected<void, error> done;
+  to.sums.resize(job.ranges.count);
+  where_.for_each_place(job.ranges, [&](const place& p, std::uint32_t first) {
+    const auto into = std::span{to.sums}.subspan(first, ranges_in(p.length));
+    if (done) done = checksums_of(files_[p.disk].data.get(), p.offset, p.length, into, scratch_);
+  });
+  return done;
+}
+
+/// Holes go as zeroes, so that the copy has them, too.
+tl::expected<void, error> local_jobs::copy(const place& from, local_result& to) {
+  const int fd = files_[from.disk].data.get();
+  const auto end = from.offset + from.length;
+  const auto range_end = [end](std::uint64_t at) {
+    return std::min(end, at / range_bytes * range_bytes + range_bytes);
+  };
+  for (auto at = from.offset; at < end;) {
+    const auto data = next_data(fd, at);
+    if (data >= range_end(at)) {
+      const auto until = data >= end ? end : data / range_bytes * range_bytes;
+      to.parts.push_back({{from.disk, at, until - at}, {}});
+      at = until;
+      continue;
+    }
+    auto until = range_end(at);
+    while (until < end && next_data(fd, until) < range_end(until)) until = range_end(until);
+    auto bytes = buffer::make(until - at);
+    if (auto ok = read_at(fd, at, {bytes->data(), until - at}); !ok) return ok;
+    const auto* begin = bytes->data();
+    to.parts.push_back({{from.disk, at, until - at}, slice{std::move(bytes), begin, until - at}});
+    at = until;
+  }
+  return {};
+}
+
+tl::expected<void, error> local_jobs::stamp(const copies::stamp& mark) {
+  for (const auto& f : files_) {
+    const auto says = read_stamp(f.folder);  // where nothing new is said of the data, writes wait
+    if (says.is == mark.is && says.generation == mark.generation) continue;
+    if (::fdatasync(f.data.get()) != 0)
+      return tl::unexpected(system_error("cannot sync " + f.folder + "/data"));
+  }
+  for (const auto& f : files_)
+    if (auto ok = write_stamp(f.folder, mark); !ok) return ok;
+  return {};
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,292 @@
+#include "runtime/disks/io/nbd.hpp"
+
+#include <endian.h>
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <span>
+
+#include "messages/check.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr std::size_t in_bytes = 64 * limits::KiB;
+constexpr int socket_buffer_bytes = 2 * static_cast<int>(limits::MiB);
+constexpr std::uint32_t block_min_bytes = 512;
+constexpr std::uint32_t block_preferred_bytes = 4096;
+
+constexpr std::uint64_t greeting_magic = 0x4E42444D41474943;  // "NBDMAGIC"
+constexpr std::uint64_t option_magic = 0x49484156454F5054;    // "IHAVEOPT"
+constexpr std::uint64_t option_reply_magic = 0x0003E889045565A9;
+constexpr std::uint32_t request_magic = 0x25609513;
+constexpr std::uint32_t reply_magic = 0x67446698;
+constexpr std::size_t option_header_bytes = 16;
+constexpr std::size_t request_bytes = 28;
+constexpr std::size_t option_max_bytes = 8 * limits::KiB;
+
+namespace handshake {
+constexpr std::uint16_t fixed_newstyle = 1;
+constexpr std::uint16_t no_zeroes = 2;
+}  // namespace handshake
+
+namespace option {
+constexpr std::uint32_t export_name = 1, abort = 2, info = 6, go = 7;
+constexpr std::uint32_t ack = 1, is_info = 3, unsupported = 0x80000001;
+constexpr std::uint16_t info_export = 0, info_block_size = 3;
+}  // namespace option
+
+namespace command {
+constexpr std::uint16_t read = 0, write = 1, disconnect = 2, flush = 3, trim = 4, zeroes = 6;
+constexpr std::uint16_t flag_fua = 1;
+}  // namespace command
+
+// HAS_FLAGS, SEND_FLUSH, SEND_FUA, SEND_TRIM, SEND_WRITE_ZEROES
+constexpr std::uint16_t export_flags = 1 | 4 | 8 | 32 | 64;
+
+template <class T>
+T big(T value) noexcept {
+  if constexpr (sizeof(T) == 8) return htobe64(value);
+  if constexpr (sizeof(T) == 4) return htobe32(value);
+  if constexpr (sizeof(T) == 2) return htobe16(value);
+}
+
+template <class T>
+T read_big_endian(std::span<const std::byte> from, std::size_t at) noexcept {
+  T value;
+  std::memcpy(&value, from.data() + at, sizeof value);
+  return big(value);
+}
+
+/// Numbers side by side, in network order.
+template <class... T>
+auto pack(T... values) noexcept {
+  std::array<std::byte, (sizeof(T) + ...)> out;
+  std::size_t at = 0;
+  const auto add = [&](auto value) {
+    value = big(value);
+    std::memcpy(out.data() + at, &value, sizeof value);
+    at += sizeof value;
+  };
+  (add(values), ...);
+  return out;
+}
+
+}  // namespace
+
+tl::expected<std::pair<unique_fd, unique_fd>, error> make_nbd_pair() {
+  std::array<int, 2> ends{};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
+    return tl::unexpected(system_error("cannot make a pair of sockets"));
+  for (const int end : ends)  // root gets all of it, others what the system allows
+    if (::setsockopt(end, SOL_SOCKET, SO_SNDBUFFORCE, &socket_buffer_bytes, sizeof(int)) != 0)
+      (void)::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &socket_buffer_bytes, sizeof(int));
+  return std::pair{unique_fd{ends[0]}, unique_fd{ends[1]}};
+}
+
+nbd_server::nbd_server(unique_fd socket, std::uint64_t bytes, routing::buffer_pool& pool)
+    : socket_(std::move(socket)), bytes_(bytes), pool_(pool), in_(in_bytes) {
+  const auto greeting = pack(greeting_magic, option_magic,
+                             std::uint16_t{handshake::fixed_newstyle | handshake::no_zeroes});
+  put(greeting.data(), greeting.size());
+}
+
+short nbd_server::events() const noexcept {
+  const bool has_room = half_ || end_ - begin_ < in_.size();
+  return static_cast<short>((has_room ? POLLIN : 0) | (sent_ < out_.size() ? POLLOUT : 0));
+}
+
+void nbd_server::put(const void* bytes, std::size_t size) {
+  const auto* begin = static_cast<const std::byte*>(bytes);
+  out_.insert(out_.end(), begin, begin + size);
+}
+
+void nbd_server::flush() {
+  while (socket_ && sent_ < out_.size()) {
+    const auto n = ::send(socket_.get(), out_.data() + sent_, out_.size() - sent_,
+                          MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0 && errno == EAGAIN) return;
+    if (n < 0) return lose();
+    sent_ += static_cast<std::size_t>(n);
+  }
+  out_.clear();
+  sent_ = 0;
+}
+
+tl::expected<bool, error> nbd_server::read() {
+  const auto left = end_ - begin_;
+  if (begin_ > 0 && left > 0) std::memmove(in_.data(), in_.data() + begin_, left);
+  begin_ = 0;
+  end_ = left;
+  std::array<iovec, 2> regions;
+  std::size_t count = 0;
+  const std::size_t missing = half_ ? half_->length - have_ : 0;
+  if (missing > 0) regions[count++] = {into_->data() + have_, missing};
+  if (end_ < in_.size()) regions[count++] = {in_.data() + end_, in_.size() - end_};
+  if (count == 0) return false;
+  msghdr message{};
+  message.msg_iov = regions.data();
+  message.msg_iovlen = count;
+  ssize_t n = 0;
+  do n = ::recvmsg(socket_.get(), &message, MSG_DONTWAIT);
+  while (n < 0 && errno == EINTR);
+  if (n < 0 && errno == EAGAIN) return false;
+  if (n <= 0) {
+    lose();
+    return false;
+  }
+  const auto taken = std::min(static_cast<std::size_t>(n), missing);
+  have_ += taken;
+  end_ += static_cast<std::size_t>(n) - taken;
+  if (phase_ != phase::requests)
+    if (auto ok = shake_hands(); !ok) return tl::unexpected(ok.error());
+  return true;
+}
+
+// ---------------------------------------------------------------- the handshake
+
+tl::expected<void, error> nbd_server::shake_hands() {
+  if (phase_ == phase::flags && !take_flags()) return {};
+  while (phase_ == phase::options) {
+    const auto more = take_option();
+    if (!more) return tl::unexpected(more.error());
+    if (!*more) break;
+  }
+  flush();
+  return {};
+}
+
+bool nbd_server::take_flags() {
+  if (unread().size() < 4) return false;
+  begin_ += 4;
+  phase_ = phase::options;
+  return true;
+}
+
+/// False: it is not whole yet.
+tl::expected<bool, error> nbd_server::take_option() {
+  const auto bytes = unread();
+  if (bytes.size() < option_header_bytes) return false;
+  const auto what = read_big_endian<std::uint32_t>(bytes, 8);
+  const auto size = read_big_endian<std::uint32_t>(bytes, 12);
+  if (read_big_endian<std::uint64_t>(bytes, 0) != option_magic || size > option_max_bytes)
+    return tl::unexpected(make_error(errc::invalid_argument, "QEMU's end does not speak NBD"));
+  if (bytes.size() < option_header_bytes + size) return false;
+  begin_ += option_header_bytes + size;
+  switch (what) {
+    case option::export_name: {
+      const auto answer = pack(bytes_, export_flags);
+      put(answer.data(), answer.size());
+      phase_ = phase::requests;
+      break;
+    }
+    case option::abort:
+      answer_option(what, option::ack, {});
+      flush();
+      lose();
+      return false;
+    case option::info:
+    case option::go:
+      answer_export(what);
+      if (what == option::go) phase_ = phase::requests;
+      break;
+    default:
+      answer_option(what, option::unsupported, {});
+  }
+  return true;
+}
+
+void nbd_server::answer_option(std::uint32_t option, std::uint32_t what,
+                               std::span<const std::byte> data) {
+  const auto head = pack(option_reply_magic, option, what, static_cast<std::uint32_t>(data.size()));
+  put(head.data(), head.size());
+  put(data.data(), data.size());
+}
+
+void nbd_server::answer_export(std::uint32_t what) {
+  answer_option(what, option::is_info, pack(option::info_export, bytes_, export_flags));
+  answer_option(
+      what, option::is_info,
+      pack(option::info_block_size, block_min_bytes, block_preferred_bytes, request_max_bytes));
+  answer_option(what, option::ack, {});
+}
+
+// ---------------------------------------------------------------- requests
+
+bool nbd_server::has_next() const noexcept {
+  if (phase_ != phase::requests || goodbye_) return false;
+  return half_ ? have_ == half_->length : end_ - begin_ >= request_bytes;
+}
+
+std::optional<nbd_request> nbd_server::next() {
+  while (phase_ == phase::requests && !goodbye_) {
+    if (half_) {
+      if (have_ < half_->length) return std::nullopt;
+      const auto* begin = into_->data();
+      half_->data = slice{std::move(into_), begin, half_->length};
+      return std::exchange(half_, std::nullopt);
+    }
+    const auto bytes = unread();
+    if (bytes.size() < request_bytes) return std::nullopt;
+    const auto flags = read_big_endian<std::uint16_t>(bytes, 4);
+    const auto what = read_big_endian<std::uint16_t>(bytes, 6);
+    nbd_request r{.durable = (flags & command::flag_fua) != 0,
+                  .handle = read_big_endian<std::uint64_t>(bytes, 8),
+                  .offset = read_big_endian<std::uint64_t>(bytes, 16),
+                  .length = read_big_endian<std::uint32_t>(bytes, 24),
+                  .data = {}};
+    const bool has_data = what == command::read || what == command::write;
+    const bool fits = r.length <= bytes_ && r.offset <= bytes_ - r.length &&
+                      (!has_data || r.length <= request_max_bytes);
+    if (read_big_endian<std::uint32_t>(bytes, 0) != request_magic ||
+        (what == command::write && !fits)) {
+      lose();  // what follows cannot be told apart
+      return std::nullopt;
+    }
+    begin_ += request_bytes;
+    switch (what) {
+      case command::write: {
+        into_ = pool_.acquire(r.length);
+        have_ = std::min<std::size_t>(end_ - begin_, r.length);
+        std::memcpy(into_->data(), in_.data() + begin_, have_);
+        begin_ += have_;
+        r.what = nbd_request::kind::write;
+        half_ = std::move(r);
+        continue;
+      }
+      case command::read:
+      case command::zeroes:
+        if (!fits) {
+          reply(r.handle, EINVAL);
+          continue;
+        }
+        r.what = what == command::read ? nbd_request::kind::read : nbd_request::kind::zeroes;
+        return r;
+      case command::flush:
+        return nbd_request{.what = nbd_request::kind::flush, .handle = r.handle, .data = {}};
+      case command::trim:  // may be ignored, and QEMU's quorum sends none
+        reply(r.handle, 0);
+        continue;
+      case command::disconnect:
+        goodbye_ = true;
+        break;
+      default:
+        reply(r.handle, EINVAL);
+    }
+  }
+  return std::nullopt;
+}
+
+void nbd_server::reply(std::uint64_t handle, int code, const slice& data) {
+  const auto head = pack(reply_magic, static_cast<std::uint32_t>(code), handle);
+  put(head.data(), head.size());
+  put(data.data(), data.size());
+}
+
+}  // namespace blixard::disks

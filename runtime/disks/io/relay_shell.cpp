@@ -1,0 +1,372 @@
+#include "runtime/disks/io/relay_shell.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using mode = copies::standing::mode;
+
+/// Buffers for the data of writes: made when they are needed, kept for as many as QEMU may have.
+constexpr routing::buffer_classes data_classes{
+    {{4 * limits::KiB, 0, 64}, {64 * limits::KiB, 0, 32}, {nbd_server::request_max_bytes, 0, 16}}};
+
+constexpr std::size_t notes_max = 100;  // that nobody has taken
+
+bool same(const std::vector<copies::standing>& a, const std::vector<copies::standing>& b) {
+  const auto all = [](const copies::standing& s) {
+    return std::tie(s.node, s.is, s.connected, s.percent, s.why);
+  };
+  return std::ranges::equal(a, b, {}, all, all);
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- making it
+
+relay_shell::relay_shell(relay_thread::settings s, int wake)
+    : wake_(wake), lag_ms_(s.lag_ms), pool_(data_classes) {
+  who_.self = s.self;
+  who_.cluster = s.cluster;
+  who_.owner = std::move(s.owner);
+}
+
+tl::expected<std::unique_ptr<relay_shell>, error> relay_shell::open(relay_thread::settings s,
+                                                                    int wake) {
+  CHECK(!s.disks.empty());
+  CHECK_LE(s.disks.size(), disks_max);
+  auto disks = std::move(s.disks);
+  const auto tls = s.tls;
+  const bool closed = s.closed;
+  std::unique_ptr<relay_shell> made{new relay_shell(std::move(s), wake)};
+  if (tls.configured()) {
+    auto loaded = net::tls_credentials::load(tls, made->who_.self);
+    if (!loaded) return tl::unexpected(loaded.error());
+    made->who_.tls = std::move(*loaded);
+    made->scratch_.make();
+  }
+  if (auto ok = made->open_files(disks); !ok) return tl::unexpected(ok.error());
+  made->make_relay();
+  made->closing_ = closed;
+  if (closed) made->relay_->rest(made->now());
+  return made;
+}
+
+/// All or none: what was open before stays so where one cannot be opened.
+tl::expected<void, error> relay_shell::open_files(std::vector<relay_thread::disk>& disks) {
+  layout where;
+  std::vector<writer_facts::disk> facts;
+  std::vector<local_jobs::file> files;
+  for (const auto& disk : disks) {
+    const auto path = disk.folder + "/data";
+    unique_fd data{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+    struct stat info {};
+    if (!data || ::fstat(data.get(), &info) != 0)
+      return tl::unexpected(system_error("cannot open " + path));
+    const auto id = uuid_of(disk.folder.substr(disk.folder.rfind('/') + 1));
+    if (id.empty() || info.st_size == 0)
+      return tl::unexpected(make_error(errc::invalid_argument, path + " is not a disk"));
+    const auto bytes = static_cast<std::uint64_t>(info.st_size);
+    where.add(bytes);
+    facts.push_back({id, bytes, disk.unstamped});
+    files.push_back({disk.folder, std::move(data)});
+  }
+  std::vector<std::unique_ptr<nbd_server>> servers;
+  for (std::size_t i = 0; i < disks.size(); ++i) {
+    const auto known = std::ranges::find(files_, disks[i].folder, &local_jobs::file::folder);
+    if (!disks[i].qemu && known != files_.end())
+      servers.push_back(std::move(servers_[static_cast<std::size_t>(known - files_.begin())]));
+    else
+      servers.push_back(
+          std::make_unique<nbd_server>(std::move(disks[i].qemu), facts[i].bytes, pool_));
+  }
+  where_ = std::move(where);
+  who_.disks = std::move(facts);
+  files_ = std::move(files);
+  servers_ = std::move(servers);
+  return {};
+}
+
+void relay_shell::make_relay() {
+  const auto count = static_cast<std::uint32_t>(ops_per_disk * files_.size());
+  ops_.assign(count, {});
+  free_.clear();
+  for (std::uint32_t i = count; i > 0; --i) free_.push_back(i - 1);
+  std::vector<std::string> folders;
+  for (std::size_t i = 0; i < files_.size(); ++i)
+    if (!who_.disks[i].unstamped) folders.push_back(files_[i].folder);
+  relay_ = std::make_unique<copies::relay>(
+      copies::relay::settings{.self = who_.self,
+                              .ranges = where_.ranges(),
+                              .ops_max = count,
+                              .own = read_stamps(folders),
+                              .opener = random_bits(),
+                              .lag_ms = lag_ms_,
+                              .disks = static_cast<std::uint32_t>(files_.size())});
+  helper_ = std::make_unique<local_jobs>(files_, where_, [this](local_result r) {
+    {
+      const std::scoped_lock lock{mutex_};
+      results_.push_back(std::move(r));
+    }
+    const std::uint64_t one = 1;
+    [[maybe_unused]] const auto n = ::write(wake_, &one, sizeof one);
+  });
+}
+
+/// Nothing of the guest's is under way, and no copy is written to: the former relay has ended.
+void relay_shell::reopen(std::vector<relay_thread::disk>& disks) {
+  CHECK(!disks.empty());
+  CHECK_LE(disks.size(), disks_max);
+  if (qemu_ended_ || !relay_->is_finished()) return;
+  helper_.reset();
+  results_.clear();
+  jobs_.clear();
+  for (auto& w : ways_) w->to.close();
+  ways_.clear();
+  const auto opened = open_files(disks);
+  make_relay();
+  if (!opened) {  // to be tried again
+    note(opened.error().message);
+    return relay_->rest(now_ms_);
+  }
+  closing_ = false;
+  news_.should = relay_thread::guest::waits;
+  may_have_news_ = changed_ = true;
+}
+
+// ---------------------------------------------------------------- a turn
+
+/// No time passes while it is frozen.
+std::uint64_t relay_shell::now() const noexcept { return monotonic_ms() - lost_ms_; }
+
+int relay_shell::wait_ms() const {
+  auto until = relay_->wake_ms();
+  for (const auto& w : ways_)
+    if (w->to.now() != link::state::closed && w->to.now() != link::state::ready)
+      until = std::min(until, w->heard_ms + copies::silence_ms);
+  for (const auto& o : ops_)
+    if (reads_ > 0 && o.read_from) until = std::min(until, o.since_ms + copies::silence_ms);
+  if (until == UINT64_MAX) return -1;
+  const auto at = now();
+  return until <= at ? 0 : static_cast<int>(std::min<std::uint64_t>(until - at, 60'000));
+}
+
+void relay_shell::wait() {
+  polled_.clear();
+  polled_.push_back({wake_, POLLIN, 0});
+  if (!is_frozen()) {
+    for (const auto& s : servers_) polled_.push_back({s->fd(), s->events(), 0});
+    for (const auto& w : ways_) polled_.push_back({w->to.fd(), w->to.events(), 0});
+  }
+  (void)::poll(polled_.data(), polled_.size(), is_frozen() ? -1 : wait_ms());
+  if (polled_[0].revents == 0) return;
+  std::uint64_t count = 0;
+  [[maybe_unused]] const auto n = ::read(wake_, &count, sizeof count);
+}
+
+void relay_shell::turn(orders& o) {
+  now_ms_ = now();
+  if (auto disks = std::exchange(o.reopen, std::nullopt); disks && closing_) {
+    reopen(*disks);
+    hear_guard(o);  // what was decided since is for the new relay
+    act();
+    return tell_news();  // what was polled is of those before
+  }
+  hear_guard(o);
+  if (polled_[0].revents != 0) hear_helper();
+  hear_qemu();
+  hear_ways();
+  act();
+  // Time last: what has come in meanwhile is no silence.
+  if (now_ms_ >= relay_->wake_ms()) {
+    relay_->tick(now_ms_);
+    may_have_news_ = true;
+    act();
+  }
+  if (qemu_ended_ && !end_told_) hear_end();
+  flush_ways();
+  for (const auto& s : servers_) s->flush();
+  if (std::exchange(may_have_news_, false)) tell_news();
+}
+
+void relay_shell::freeze(bool frozen) {
+  if (frozen == is_frozen()) return;
+  if (frozen) {
+    frozen_ms_ = monotonic_ms();
+    for (auto& w : ways_) cut(*w);
+    return;
+  }
+  lost_ms_ += monotonic_ms() - std::exchange(frozen_ms_, 0);
+  now_ms_ = now();
+  for (auto& w : ways_)
+    if (std::exchange(w->was_cut, false))
+      lose(*w, make_error(errc::unavailable, "this node was cut off from the cluster"));
+  const std::uint64_t one = 1;  // what came meanwhile is looked at
+  [[maybe_unused]] const auto n = ::write(wake_, &one, sizeof one);
+}
+
+void relay_shell::hear_guard(orders& o) {
+  may_have_news_ = may_have_news_ || o.decided || o.stood_still;
+  if (o.decided) relay_->decide(*std::exchange(o.decided, std::nullopt), now_ms_);
+  const auto still = std::exchange(o.stood_still, std::nullopt);
+  if (still && *still == news_.standstill && news_.should == relay_thread::guest::stands_still)
+    relay_->stood_still(now_ms_);
+  if (const auto spared = std::exchange(o.spare_guest, std::nullopt)) {
+    may_have_news_ = true;
+    relay_->spare_guest(*spared, now_ms_);
+  }
+  if (std::exchange(o.close, false) && !closing_) {
+    closing_ = may_have_news_ = true;
+    relay_->rest(now_ms_);
+  }
+  qemu_ended_ = o.qemu_ended;
+}
+
+// ---------------------------------------------------------------- QEMU
+
+void relay_shell::hear_qemu() {
+  for (std::size_t i = 0; i < servers_.size(); ++i) {
+    auto& s = *servers_[i];
+    if ((polled_[1 + i].revents & ~POLLOUT) == 0 || s.fd() < 0) continue;
+    if (const auto ok = s.read(); !ok) note(ok.error().message);
+  }
+  take_requests();
+}
+
+void relay_shell::take_requests() {
+  for (std::size_t i = 0; i < servers_.size(); ++i)
+    while (!free_.empty()) {
+      auto next = servers_[i]->next();
+      if (!next) break;
+      begin(static_cast<std::uint8_t>(i), std::move(*next));
+    }
+}
+
+void relay_shell::begin(std::uint8_t disk, nbd_request r) {
+  const auto number = free_.back();
+  free_.pop_back();
+  auto& o = ops_[number];
+  o.request = std::move(r);
+  o.disk = disk;
+  switch (o.request.what) {
+    case nbd_request::kind::read:
+      return read_elsewhere(number);
+    case nbd_request::kind::write:
+    case nbd_request::kind::zeroes:
+      return relay_->write(number, where_.ranges_of({disk, o.request.offset, o.request.length}),
+                           now_ms_);
+    case nbd_request::kind::flush:
+      return relay_->flush(number, now_ms_);
+  }
+}
+
+void relay_shell::answer(std::uint32_t number, int code, const slice& data) {
+  auto& o = ops_[number];
+  servers_[o.disk]->reply(o.request.handle, code, data);
+  o = {};
+  free_.push_back(number);
+}
+
+/// What QEMU has sent before it ended is here, or was handed in.
+void relay_shell::hear_end() {
+  bool clean = true;
+  for (const auto& s : servers_) {
+    while (s->fd() >= 0) {
+      const auto more = s->read();
+      take_requests();
+      if (!more || !*more) break;
+    }
+    clean = clean && s->said_goodbye();
+  }
+  act();
+  if (std::ranges::any_of(servers_, [](const auto& s) { return s->has_next(); }))
+    return;  // until there is a number for it
+  end_told_ = true;
+  relay_->ended(clean, now_ms_);
+  may_have_news_ = true;
+  act();
+}
+
+// ---------------------------------------------------------------- what the relay wants
+
+void relay_shell::act() {
+  for (;;) {
+    relay_->take(actions_);
+    if (actions_.empty()) return;
+    // Doing one may lead to others, which come behind.
+    for (const auto& a : actions_) act_on(a);
+    take_requests();
+  }
+}
+
+void relay_shell::act_on(const action& a) {
+  switch (a.what) {
+    case action::kind::forward:
+      return forward(a);
+    case action::kind::answer: {
+      auto& o = ops_[a.op];
+      if (!o.request.durable || std::exchange(o.flushing, true)) return answer(a.op, 0);
+      return relay_->flush(a.op, now_ms_);
+    }
+    case action::kind::dial:
+      return dial(a.copy);
+    case action::kind::hang_up:
+      if (auto* w = find_way(a.copy)) close(*w);
+      return;
+    case action::kind::compare:
+    case action::kind::verify:
+    case action::kind::copy_ranges:
+    case action::kind::sync:
+    case action::kind::write_stamp:
+      return start_job(a);
+    case action::kind::stand_still:
+      ++news_.standstill;
+      news_.should = relay_thread::guest::stands_still;
+      break;
+    case action::kind::begin:
+      for (auto& disk : who_.disks) disk.unstamped = false;  // that came before it
+      [[fallthrough]];
+    case action::kind::go_on:
+      news_.should = relay_thread::guest::runs;
+      break;
+  }
+  changed_ = may_have_news_ = true;
+}
+
+void relay_shell::note(std::string text) {
+  if (news_.notes.size() >= notes_max) return;
+  news_.notes.push_back(std::move(text));
+  changed_ = true;
+}
+
+void relay_shell::tell_news() {
+  const auto& wish = relay_->wanted();
+  auto copies = relay_->standings();
+  const bool finished = end_told_ && relay_->is_finished();
+  const bool closed = closing_ && relay_->is_finished();
+  if (wish == news_.wish && finished == news_.finished && closed == news_.closed &&
+      same(copies, news_.copies))
+    return;
+  news_.wish = wish;
+  news_.copies = std::move(copies);
+  news_.finished = finished;
+  news_.closed = closed;
+  changed_ = true;
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,344 @@
+// The relay's shell: links to other nodes, and jobs.
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/disks/io/relay_shell.hpp"
+#include "runtime/disks/io/stamp.hpp"
+
+namespace blixard::disks {
+namespace {
+
+// What an answer belongs to, in the highest byte of a message's number.
+constexpr unsigned use_shift = 56;
+constexpr std::uint64_t of_write = 0, of_read = 1, of_job = 2, of_late = 3;
+constexpr std::uint64_t number_mask = UINT32_MAX;
+constexpr unsigned first_shift = 32;  // of a comparison: where its checksums belong
+
+/// A copy that takes long to be opened says that it lives, but not for ever.
+constexpr std::uint64_t open_within_ms = 15'000;
+
+constexpr std::uint64_t note_reads_every_ms = 10'000;
+
+std::string text_of(std::span<const std::byte> body) {
+  return {reinterpret_cast<const char*>(body.data()), body.size()};
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- links
+
+relay_shell::way* relay_shell::find_way(node_id node) noexcept {
+  const auto found = std::ranges::find_if(ways_, [&](const auto& w) { return w->node == node; });
+  return found == ways_.end() ? nullptr : found->get();
+}
+
+void relay_shell::dial(node_id node) {
+  auto* w = find_way(node);
+  if (w == nullptr) {
+    ways_.push_back(std::make_unique<way>(node, who_, scratch_));
+    w = ways_.back().get();
+  }
+  const auto& decided = relay_->decided();
+  const auto copy = std::ranges::find(decided.copies, node, &copies::copy::node);
+  const auto where = copy == decided.copies.end() ? std::string{} : copy->address;
+  w->dialled_ms = w->heard_ms = now_ms_;
+  if (const auto ok = w->to.dial(node, where, decided.generation); !ok) lose(*w, ok.error());
+}
+
+void relay_shell::hear_ways() {
+  const std::size_t first = 1 + servers_.size();
+  // Those that were dialled in this turn were not waited for.
+  for (std::size_t i = first; i < polled_.size(); ++i) {
+    auto& w = *ways_[i - first];
+    if (w.to.fd() < 0) continue;
+    if (polled_[i].revents != 0 && polled_[i].fd == w.to.fd()) hear(w);
+    if (w.to.fd() < 0 || w.to.now() == link::state::ready) continue;
+    if (now_ms_ >= w.heard_ms + copies::silence_ms || now_ms_ >= w.dialled_ms + open_within_ms)
+      lose(w, make_error(errc::timeout, "it does not answer"));
+  }
+  for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
+    if (ops_[i].read_from && now_ms_ >= ops_[i].since_ms + copies::silence_ms)
+      if (auto* w = find_way(ops_[i].read_from))
+        lose(*w, make_error(errc::timeout, "it does not answer"));
+}
+
+void relay_shell::hear(way& w) {
+  const bool was_ready = w.to.now() == link::state::ready;
+  if (const auto ok = w.to.turn(); !ok) return lose(w, ok.error());
+  w.heard_ms = now_ms_;
+  if (w.to.now() != link::state::ready) return;
+  if (!was_ready) {
+    relay_->connected(w.node, w.to.told(), now_ms_);
+    may_have_news_ = true;
+  }
+  while (w.to.now() == link::state::ready) {
+    const auto next = w.to.next();
+    if (!next) return lose(w, next.error());
+    if (!*next) return;
+    on_message(w, **next);
+  }
+}
+
+void relay_shell::on_message(way& w, const message_stream::received& m) {
+  const auto number = static_cast<std::uint32_t>(m.head.op & number_mask);
+  const auto use = m.head.what == verb::alive ? of_job : m.head.op >> use_shift;
+  if (use == of_read) {
+    auto& o = ops_[number % ops_.size()];
+    if (o.read_from != w.node) return;
+    stop_reading(o);
+    if (m.head.result != errc::ok)
+      note("node " + to_string(w.node) + " cannot read it either: " + text_of(m.body));
+    const bool whole = m.head.result == errc::ok && m.body.size() == o.request.length;
+    return answer(number, whole ? 0 : EIO, whole ? slice::copy_of(m.body) : slice{});
+  }
+  if (m.head.result != errc::ok) {
+    auto* const j = use == of_job ? find_job(number) : nullptr;
+    if (j == nullptr || j->what != action::kind::verify) return fail(w.node, text_of(m.body));
+    note("node " + to_string(w.node) + " cannot read its copy: " + text_of(m.body));
+    j->seen.unreadable_there = true;
+  }
+  if (use == of_late) {
+    if (m.head.what == verb::flush) w.late.flushed();
+    relay_->arrived(w.node, number, now_ms_);
+    may_have_news_ = may_have_news_ || qemu_ended_;
+    send_late(w);
+  } else if (use == of_write && number < ops_.size()) {
+    relay_->answered(w.node, number, now_ms_);
+  } else {
+    on_job(w, m);
+  }
+}
+
+void relay_shell::close(way& w) {
+  w.to.close();
+  w.late.clear();
+  std::erase_if(jobs_, [&w](const job& j) { return j.copy == w.node; });
+  for (std::uint32_t i = 0; i < ops_.size() && reads_ > 0; ++i)
+    if (ops_[i].read_from == w.node) {
+      stop_reading(ops_[i]);
+      read_elsewhere(i);
+    }
+}
+
+/// What the kernel still has to send is dropped, too.
+void relay_shell::cut(way& w) {
+  if (w.to.fd() < 0) return;
+  const linger at_once{1, 0};
+  ::setsockopt(w.to.fd(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+  w.to.close();
+  w.was_cut = true;
+}
+
+void relay_shell::lose(way& w, const error& why) {
+  close(w);
+  relay_->lost(w.node, why.message, now_ms_);
+  may_have_news_ = true;
+}
+
+void relay_shell::fail(node_id node, const std::string& why) {
+  if (auto* w = find_way(node)) close(*w);
+  relay_->failed(node, why, now_ms_);
+  may_have_news_ = true;
+}
+
+void relay_shell::flush_ways() {
+  for (std::size_t i = 0; i < ways_.size(); ++i) {
+    auto& w = *ways_[i];
+    if (!w.to.wants_flush()) continue;
+    if (const auto ok = w.to.flush(); !ok) {
+      lose(w, ok.error());
+      act();
+    }
+  }
+}
+
+// ---------------------------------------------------------------- the guest's requests
+
+void relay_shell::forward(const action& a) {
+  auto* w = find_way(a.copy);
+  if (w == nullptr || w->to.now() != link::state::ready) return;  // lost: the relay hears of it
+  auto& o = ops_[a.op];
+  message m{.disk = o.disk, .op = of_write << use_shift | a.op, .offset = o.request.offset};
+  if (o.request.what == nbd_request::kind::flush || o.flushing) {
+    m.what = verb::flush;
+    return send(*w, a, m);
+  }
+  if (o.request.what == nbd_request::kind::zeroes) {
+    m.what = verb::zeroes;
+    m.length = o.request.length;
+    return send(*w, a, m);
+  }
+  m.what = verb::write;
+  if (!o.crc) o.crc = crc_of(o.request.data.bytes());
+  send(*w, a, m, o.request.data, o.crc);
+}
+
+void relay_shell::send(way& w, const action& a, const message& m, const slice& data,
+                       std::optional<std::uint32_t> crc) {
+  if (!a.late) return w.to.send(m, data, crc);
+  auto head = m;
+  head.op = of_late << use_shift | a.job;
+  w.late.put({head, data, crc}, m.what == verb::flush);
+  send_late(w);
+}
+
+void relay_shell::send_late(way& w) {
+  while (auto next = w.late.next()) w.to.send(next->head, std::move(next->data), next->crc);
+}
+
+/// QEMU asks here only for what it could not read itself.
+void relay_shell::read_elsewhere(std::uint32_t number) {
+  auto& o = ops_[number];
+  const auto from = std::ranges::find_if(ways_, [this](const auto& w) {
+    return w->to.now() == link::state::ready && relay_->is_in_step(w->node);
+  });
+  if (from == ways_.end()) {
+    note_read(o, "and no other copy has it");
+    return answer(number, EIO);
+  }
+  note_read(o, "read from node " + to_string((*from)->node));
+  ++reads_;
+  o.read_from = (*from)->node;
+  o.since_ms = now_ms_;
+  (*from)->to.send({.what = verb::read,
+                    .disk = o.disk,
+                    .op = of_read << use_shift | number,
+                    .offset = o.request.offset,
+                    .length = o.request.length});
+}
+
+void relay_shell::stop_reading(op& o) noexcept {
+  o.read_from = {};
+  --reads_;
+}
+
+/// A bad disk has many bad places: one is told, and one more now and then.
+void relay_shell::note_read(const op& o, const std::string& outcome) {
+  if (read_noted_ms_ != 0 && now_ms_ < read_noted_ms_ + note_reads_every_ms) return;
+  read_noted_ms_ = now_ms_;
+  news_.unreadable = "QEMU cannot read byte " + std::to_string(o.request.offset) + " of " +
+                     files_[o.disk].folder + "/data: " + outcome;
+  note(news_.unreadable);
+}
+
+// ---------------------------------------------------------------- jobs
+
+relay_shell::job* relay_shell::find_job(std::uint64_t number) noexcept {
+  const auto found = std::ranges::find(jobs_, number, &job::number);
+  return found == jobs_.end() ? nullptr : &*found;
+}
+
+void relay_shell::start_job(const action& a) {
+  const bool is_own = a.copy == who_.self;
+  auto* w = is_own ? nullptr : find_way(a.copy);
+  if (!is_own && (w == nullptr || w->to.now() != link::state::ready)) return;
+  job j{.number = a.job, .what = a.what, .copy = a.copy, .here = {}, .there = {}};
+  const std::uint64_t number = of_job << use_shift | a.job;
+  local_job here{.number = a.job, .ranges = a.ranges, .mark = a.mark};
+  const bool compares = a.what == action::kind::compare || a.what == action::kind::verify;
+  if (compares) {
+    here.what = local_job::kind::compare;
+    j.there.resize(a.ranges.count);
+    where_.for_each_place(a.ranges, [&](const place& p, std::uint32_t first) {
+      ++j.left;
+      w->to.send({.what = verb::checksums,
+                  .disk = p.disk,
+                  .op = number | std::uint64_t{first} << first_shift,
+                  .offset = p.offset,
+                  .length = p.length});
+    });
+  } else if (a.what == action::kind::copy_ranges) {
+    here.what = local_job::kind::copy;
+  } else if (!is_own) {
+    j.left = 1;
+    const bool stamps = a.what == action::kind::write_stamp;
+    w->to.send({.what = stamps ? verb::stamp : verb::flush,
+                .op = number,
+                .offset = a.mark.generation,
+                .length = told_with(a.mark)});
+  }
+  j.done_here = !is_own && j.left == 1 && !compares;
+  if (!j.done_here && !helper_->post(here)) {
+    if (a.what != action::kind::verify)
+      return fail(a.copy, "no thread is available to read the local disk");
+    j.done_here = j.seen.unreadable_here = true;
+  }
+  jobs_.push_back(std::move(j));
+}
+
+void relay_shell::on_job(way& w, const message_stream::received& m) {
+  relay_->heard(w.node, now_ms_);
+  auto* const j = find_job(m.head.op & number_mask);
+  if (m.head.what == verb::alive || j == nullptr || j->left == 0) return;
+  if (m.head.what == verb::checksums && m.head.result == errc::ok) {
+    const auto first = (m.head.op >> first_shift) & 0xFFFF;
+    if (m.body.size() != ranges_in(m.head.length) * checksum_bytes ||
+        first + ranges_in(m.head.length) > j->there.size())
+      return fail(w.node, "its checksums do not match the request");
+    std::memcpy(j->there.data() + first, m.body.data(), m.body.size());
+  }
+  --j->left;
+  finish_if_done(*j);
+}
+
+void relay_shell::hear_helper() {
+  std::vector<local_result> results;
+  {
+    const std::scoped_lock lock{mutex_};
+    results.swap(results_);
+  }
+  for (auto& r : results) {
+    auto* const j = find_job(r.number);
+    if (j == nullptr) continue;  // ended meanwhile
+    if (r.failure && j->what == action::kind::verify) {
+      note("the local disk: " + r.failure->message);
+      j->seen.unreadable_here = true;
+    } else if (r.failure) {
+      const auto copy = j->copy;
+      std::erase_if(jobs_, [&r](const job& one) { return one.number == r.number; });
+      fail(copy, (copy == who_.self ? "" : "the local disk: ") + r.failure->message);
+      continue;
+    }
+    j->done_here = true;
+    j->here = std::move(r.sums);
+    if (!r.parts.empty()) send_parts(*j, r.parts);
+    finish_if_done(*j);
+  }
+}
+
+void relay_shell::send_parts(job& j, std::vector<local_result::part>& parts) {
+  auto* const w = find_way(j.copy);
+  CHECK(w != nullptr);
+  for (auto& [where, data] : parts) {
+    ++j.left;
+    w->to.send({.what = data.empty() ? verb::zeroes : verb::write,
+                .disk = where.disk,
+                .op = of_job << use_shift | j.number,
+                .offset = where.offset,
+                .length = data.empty() ? where.length : 0},
+               std::move(data));
+  }
+}
+
+void relay_shell::finish_if_done(job& j) {
+  if (j.left > 0 || !j.done_here) return;
+  auto seen = j.seen;
+  static_assert(copies::compare_ranges_max <= 64);
+  for (std::size_t i = 0; i < std::min(j.here.size(), j.there.size()); ++i)
+    if (j.here[i] != j.there[i]) seen.differ |= std::uint64_t{1} << i;
+  const auto number = j.number;
+  const bool verifies = j.what == action::kind::verify;
+  std::erase_if(jobs_, [number](const job& one) { return one.number == number; });
+  if (verifies)
+    relay_->looked(number, seen, now_ms_);
+  else
+    relay_->finished(number, seen.differ, now_ms_);
+  may_have_news_ = true;
+}
+
+}  // namespace blixard::disks

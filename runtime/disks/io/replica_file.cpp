@@ -1,0 +1,113 @@
+#include "runtime/disks/io/replica_file.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <utility>
+
+#include "messages/limits.hpp"
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/files.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr std::size_t owner_max_bytes = 64 * limits::KiB;
+constexpr std::array<std::byte, 64 * limits::KiB> nothing{};
+
+/// After a failed sync the kernel keeps what it could not write, as if it were on the disk. Nobody
+/// remembers over a restart that there was one, so that nothing is kept from one writer to the
+/// next.
+tl::expected<void, error> forget_cache(int fd, const std::string& path) {
+  if (::fdatasync(fd) != 0) return tl::unexpected(system_error("cannot sync " + path));
+  (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+  return {};
+}
+
+}  // namespace
+
+std::string folder_of(const std::string& data_dir, const std::string& uuid) {
+  return data_dir + "/disks/" + uuid;
+}
+
+tl::expected<unique_fd, error> lock_copy(const std::string& folder) {
+  auto lock = take_lock(folder + "/lock");
+  if (!lock && lock.error().code == errc::conflict)
+    lock.error().message = "another process writes to the copy: " + lock.error().message;
+  return lock;
+}
+
+tl::expected<std::string, error> owner_in(const std::string& folder) {
+  auto text = read_file(folder + "/vm.json", owner_max_bytes);
+  if (!text && text.error().code == errc::not_found) return std::string{};
+  return text;
+}
+
+tl::expected<copy_file, error> copy_file::open(const std::string& data_dir, const std::string& uuid,
+                                               std::uint64_t bytes, std::string_view owner) {
+  copy_file f;
+  f.folder_ = folder_of(data_dir, uuid);
+  f.bytes_ = bytes;
+  for (const auto& folder : {data_dir + "/disks", f.folder_})
+    if (auto made = make_folder(folder); !made) return tl::unexpected(made.error());
+  auto lock = lock_copy(f.folder_);
+  if (!lock) return tl::unexpected(lock.error());
+  f.lock_ = std::move(*lock);
+  const auto known = owner_in(f.folder_);
+  if (!known) return tl::unexpected(known.error());
+  if (*known != owner)
+    if (auto ok = write_file(f.folder_ + "/vm.json", owner, true); !ok)
+      return tl::unexpected(ok.error());
+
+  const std::string path = f.folder_ + "/data";
+  const bool is_new = ::access(path.c_str(), F_OK) != 0;
+  f.data_ = unique_fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
+  struct stat info {};
+  if (!f.data_ || ::fstat(f.data_.get(), &info) != 0)
+    return tl::unexpected(system_error("cannot open " + path));
+  if (static_cast<std::uint64_t>(info.st_size) < bytes &&
+      (::ftruncate(f.data_.get(), static_cast<off_t>(bytes)) != 0 || ::fsync(f.data_.get()) != 0))
+    return tl::unexpected(system_error("cannot size " + path));
+  if (auto ok = forget_cache(f.data_.get(), path); !ok) return tl::unexpected(ok.error());
+  if (is_new)
+    for (const auto& folder : {f.folder_, data_dir + "/disks", data_dir})
+      if (auto ok = sync_path(folder); !ok) return tl::unexpected(ok.error());
+  return f;
+}
+
+tl::expected<void, error> copy_file::write(std::uint64_t offset,
+                                           std::span<const std::byte> bytes) const {
+  if (const auto fault = BLIXARD_FAULT("disks.write"); fault.error != 0)
+    return tl::unexpected(system_error("cannot write to the copy", fault.error));
+  return write_at(data_.get(), offset, bytes, "cannot write to the copy");
+}
+
+tl::expected<void, error> copy_file::zeroes(std::uint64_t offset, std::uint64_t length) const {
+  const auto change = [&](int mode) {
+    return ::fallocate(data_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                       static_cast<off_t>(length)) == 0;
+  };
+  if (length == 0 || change(FALLOC_FL_PUNCH_HOLE) || change(FALLOC_FL_ZERO_RANGE)) return {};
+  while (length > 0) {
+    const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(length, nothing.size()));
+    if (auto ok = write(offset, std::span{nothing}.first(size)); !ok) return ok;
+    offset += size;
+    length -= size;
+  }
+  return {};
+}
+
+tl::expected<void, error> copy_file::sync() const {
+  if (const auto fault = BLIXARD_FAULT("disks.sync"); fault.error != 0)
+    return tl::unexpected(system_error("cannot sync the copy", fault.error));
+  if (::fdatasync(data_.get()) != 0) return tl::unexpected(system_error("cannot sync the copy"));
+  return {};
+}
+
+}  // namespace blixard::disks

@@ -1,0 +1,348 @@
+#include "runtime/disks/io/replica_server.hpp"
+
+#include <poll.h>
+#include <sys/eventfd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <system_error>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/io/files.hpp"
+#include "runtime/disks/io/stamp.hpp"
+
+namespace blixard::disks {
+namespace {
+
+constexpr int reads_per_turn = 8;
+constexpr std::size_t queue_max_bytes = 8 * limits::MiB;  // replies; then nothing more is read
+
+tl::unexpected<error> refuse(const char* why) {
+  return tl::unexpected(make_error(errc::invalid_argument, why));
+}
+
+tl::expected<void, error> check_place(const message& m, std::uint64_t length,
+                                      const copy_file* file) {
+  if (file == nullptr) return refuse("that disk was not opened");
+  if (length > file->bytes() || m.offset > file->bytes() - length)
+    return refuse("that is beyond the end of the disk");
+  return {};
+}
+
+}  // namespace
+
+keeper::keeper(keeper_owner& owner, std::string data_dir, const patience& p, node_id writer,
+               std::unique_ptr<net::byte_stream> stream)
+    : owner_(owner),
+      data_dir_(std::move(data_dir)),
+      patience_(p),
+      writer_(writer),
+      wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+      fresh_(std::move(stream)) {
+  syncer_.emplace([this](sync_job& job) { do_sync(job); });
+  clerk_.emplace([this](clerk_job& job) { do_job(job); });
+}
+
+keeper::~keeper() {
+  end();
+  if (thread_.joinable()) thread_.join();
+}
+
+bool keeper::start() {
+  if (!wake_) return false;
+  try {
+    thread_ = std::thread{[this] { run(); }};
+  } catch (const std::system_error&) {
+    return false;
+  }
+  return true;
+}
+
+void keeper::end() noexcept {
+  ending_ = true;
+  const std::uint64_t one = 1;
+  [[maybe_unused]] const auto n = ::write(wake_.get(), &one, sizeof one);
+}
+
+void keeper::run() {
+  scratch_.make();
+  fresh_->move_to(scratch_);
+  stream_ = std::make_unique<message_stream>(std::move(fresh_));
+  began_ = heard_ = spoke_ = clock::now();
+  error why = make_error(errc::unavailable, "ended here");
+  while (!ending_)
+    if (auto ok = turn(); !ok) {
+      why = ok.error();
+      ending_ = true;
+    }
+  syncer_.reset();
+  clerk_.reset();
+  results_.clear();
+  for (auto& disk : disks_) disk.reset();
+  stream_.reset();
+  owner_.ended(*this, why);
+}
+
+// ---------------------------------------------------------------- the connection
+
+int keeper::wait_ms(clock::time_point now) const {
+  auto until = clock::time_point::max();
+  if (syncing_ || clerk_jobs_ > 0) until = std::min(until, silent_since() + alive_every);
+  if (!any_open_ && clerk_jobs_ == 0) until = std::min(until, began_ + patience_.open_within);
+  if (stream_->is_half()) until = std::min(until, heard_ + patience_.whole_within);
+  if (until == clock::time_point::max()) return -1;
+  const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - now).count();
+  return static_cast<int>(std::max<std::int64_t>(left, 0));
+}
+
+tl::expected<void, error> keeper::turn() {
+  const bool is_full = stream_->queued_bytes() > queue_max_bytes;
+  const auto events = stream_->events();
+  std::array<pollfd, 2> fds{
+      {{stream_->fd(), is_full ? short{POLLOUT} : events, 0}, {wake_.get(), POLLIN, 0}}};
+  (void)::poll(fds.data(), fds.size(), wait_ms(clock::now()));
+  if (fds[1].revents != 0) {
+    std::uint64_t count = 0;
+    [[maybe_unused]] const auto n = ::read(wake_.get(), &count, sizeof count);
+    take_results();
+  }
+  if ((fds[0].revents & ~POLLOUT) != 0)
+    if (auto ok = read_and_serve(); !ok) return ok;
+  const auto now = clock::now();
+  if (!any_open_ && now >= began_ + patience_.open_within && clerk_jobs_ == 0)
+    return tl::unexpected(make_error(errc::timeout, "no disk was opened in time"));
+  if (stream_->is_half() && now >= heard_ + patience_.whole_within)
+    return tl::unexpected(
+        make_error(errc::timeout, "the rest of a message did not arrive in time"));
+  if ((syncing_ || clerk_jobs_ > 0) && now >= silent_since() + alive_every &&
+      stream_->queued_bytes() == 0)
+    stream_->send({.what = verb::alive});
+  if (stream_->queued_bytes() > 0) spoke_ = now;
+  return stream_->flush();
+}
+
+tl::expected<void, error> keeper::read_and_serve() {
+  for (int i = 0; i < reads_per_turn; ++i) {
+    const auto came = stream_->read();
+    if (!came) return tl::unexpected(came.error());
+    if (!*came) return {};
+    heard_ = clock::now();
+    for (;;) {
+      const auto next = stream_->next();
+      if (!next) return tl::unexpected(next.error());
+      if (!*next) break;
+      if (auto ok = serve(**next); !ok) return ok;
+    }
+    // Who waits for an answer gets it before the next large piece is read.
+    if (stream_->queued_bytes() > 0) return {};
+  }
+  return {};
+}
+
+tl::expected<void, error> keeper::serve(const message_stream::received& m) {
+  switch (m.head.what) {
+    case verb::write:
+    case verb::zeroes:
+      write(m);
+      return {};
+    case verb::flush:
+      rhythm_.flushed();
+      wait_for_sync(m.head);
+      return {};
+    case verb::stamp:
+      wait_for_sync(m.head);
+      return {};
+    case verb::open:
+    case verb::read:
+    case verb::checksums:
+      return give_clerk(m);
+    case verb::alive:
+      break;
+  }
+  return refuse("the message is not a request");
+}
+
+void keeper::reply(message m, const tl::expected<void, error>& outcome) {
+  if (outcome) return stream_->send(m);
+  m.result = outcome.error().code;
+  stream_->send(m, slice::copy_of(outcome.error().message));
+}
+
+// ---------------------------------------------------------------- writes and syncs
+
+void keeper::write(const message_stream::received& m) {
+  const bool zeroes = m.head.what == verb::zeroes;
+  const auto* file = m.head.disk < disks_max ? disks_[m.head.disk].get() : nullptr;
+  auto ok = check_place(m.head, zeroes ? m.head.length : m.body.size(), file);
+  if (ok) {
+    ++written_;
+    dirty_ |= 1U << m.head.disk;
+    dirty_bytes_ += m.body.size();
+    ok = zeroes ? file->zeroes(m.head.offset, m.head.length) : file->write(m.head.offset, m.body);
+  }
+  reply(m.head, ok);
+  if (rhythm_.wrote() || dirty_bytes_ >= unsynced_max_bytes) begin_sync();
+}
+
+void keeper::wait_for_sync(const message& m) {
+  waiting_.push_back({m, written_});
+  if (syncing_) return;
+  if (lost_ || durable_ == written_) return synced({durable_, 0}, {}, {});
+  begin_sync();
+}
+
+void keeper::begin_sync() {
+  if (syncing_ || durable_ == written_) return;
+  syncing_ = true;
+  dirty_bytes_ = 0;
+  if (!syncer_->post({written_, std::exchange(dirty_, 0)})) end_for_want_of_threads();
+}
+
+// Answers those that waited for this one.
+void keeper::synced(const sync_job& job, const message& outcome, const slice& why) {
+  if (outcome.result != errc::ok) lost_ = make_error(outcome.result, std::string{why.text()});
+  if (!lost_) durable_ = job.mark;
+  std::erase_if(waiting_, [this](const waiting& w) {
+    if (!lost_ && w.mark > durable_) return false;
+    if (lost_) {
+      reply(w.what, tl::unexpected(*lost_));
+    } else if (w.what.what == verb::stamp) {
+      ++clerk_jobs_;
+      if (!clerk_->post({w.what, {}, {}})) end_for_want_of_threads();
+    } else {
+      reply(w.what, {});
+    }
+    return true;
+  });
+  if (!waiting_.empty()) begin_sync();
+}
+
+void keeper::do_sync(sync_job& job) {
+  result r;
+  r.synced = job;
+  for (std::size_t i = 0; i < disks_max; ++i) {
+    if ((job.disks >> i & 1U) == 0) continue;
+    if (auto ok = disks_[i]->sync(); !ok) {
+      r.reply.result = ok.error().code;
+      r.body = slice::copy_of(ok.error().message);
+    }
+  }
+  tell(std::move(r));
+}
+
+/// The writer sees that the connection is gone, and tries again later.
+void keeper::end_for_want_of_threads() noexcept { ending_ = true; }
+
+// ---------------------------------------------------------------- what takes long
+
+tl::expected<void, error> keeper::give_clerk(const message_stream::received& m) {
+  if (clerk_jobs_ >= jobs_max) return refuse("too many requests at a time");
+  clerk_job job{m.head, {}, {}};
+  if (m.head.what == verb::open) {
+    const std::string_view body{reinterpret_cast<const char*>(m.body.data()), m.body.size()};
+    if (m.head.disk >= disks_max || disks_[m.head.disk] || body.size() < uuid_bytes)
+      return refuse("the request to open a disk is invalid");
+    job.uuid = uuid_text(body.substr(0, uuid_bytes));
+    job.text = body.substr(uuid_bytes);
+  }
+  ++clerk_jobs_;
+  if (!clerk_->post(std::move(job))) end_for_want_of_threads();
+  return {};
+}
+
+void keeper::do_job(clerk_job& job) {
+  result r;
+  r.reply = job.what;
+  tl::expected<void, error> done;
+  if (job.what.what == verb::open)
+    done = open(job, r);
+  else if (job.what.what == verb::stamp)
+    done = put_stamps(job);
+  else
+    done = look_at(job, r);
+  if (!done) {
+    r.reply.result = done.error().code;
+    r.body = slice::copy_of(done.error().message);
+  }
+  tell(std::move(r));
+}
+
+tl::expected<void, error> keeper::open(const clerk_job& job, result& to) {
+  if (auto ok = owner_.claim(*this, job.uuid, job.what.offset); !ok) return ok;
+  opened_by_ = job.what.offset;
+  auto file = copy_file::open(data_dir_, job.uuid, job.what.length, job.text);
+  if (!file) return tl::unexpected(file.error());
+  const auto says = read_stamp(file->folder());
+  to.reply.offset = says.generation;
+  to.reply.length = told_with(says);
+  to.opened = std::make_unique<copy_file>(std::move(*file));
+  return {};
+}
+
+tl::expected<void, error> keeper::look_at(const clerk_job& job, result& to) {
+  const auto& m = job.what;
+  const auto* file = m.disk < disks_max ? disks_[m.disk].get() : nullptr;
+  if (auto ok = check_place(m, m.length, file); !ok) return ok;
+  if (m.what == verb::read) {
+    if (m.length > body_max_bytes) return refuse("the read is too large");
+    auto bytes = buffer::make(m.length);
+    if (auto ok = read_at(file->fd(), m.offset, {bytes->data(), m.length}); !ok) return ok;
+    const auto* begin = bytes->data();
+    to.body = slice{std::move(bytes), begin, m.length};
+    return {};
+  }
+  const auto count = ranges_in(m.length);
+  if (count > checksums_max || m.offset % range_bytes != 0) return refuse("no such ranges");
+  std::vector<checksum> sums(count);
+  const auto scratch = buffer::make(range_bytes);
+  if (auto ok = checksums_of(file->fd(), m.offset, m.length, sums, {scratch->data(), range_bytes});
+      !ok)
+    return ok;
+  to.body = slice::copy_of(std::as_bytes(std::span{sums}));
+  return {};
+}
+
+tl::expected<void, error> keeper::put_stamps(const clerk_job& job) {
+  const auto mark = stamp_of(job.what.offset, job.what.length);
+  if (mark.is != copies::stamp::word::whole && mark.is != copies::stamp::word::mixture)
+    return refuse("no such stamp");
+  for (const auto& disk : disks_)
+    if (disk)
+      if (auto ok = write_stamp(disk->folder(), mark, opened_by_); !ok) return ok;
+  return {};
+}
+
+void keeper::tell(result r) {
+  {
+    const std::scoped_lock lock{mutex_};
+    results_.push_back(std::move(r));
+  }
+  const std::uint64_t one = 1;
+  [[maybe_unused]] const auto n = ::write(wake_.get(), &one, sizeof one);
+}
+
+void keeper::take_results() {
+  {
+    const std::scoped_lock lock{mutex_};
+    taken_.swap(results_);
+  }
+  for (auto& r : taken_) {
+    if (r.synced) {
+      syncing_ = false;
+      synced(*r.synced, r.reply, r.body);
+      continue;
+    }
+    --clerk_jobs_;
+    if (r.opened && !disks_[r.reply.disk]) {
+      disks_[r.reply.disk] = std::move(r.opened);
+      any_open_ = true;
+    }
+    stream_->send(r.reply, std::move(r.body));
+  }
+  taken_.clear();
+}
+
+}  // namespace blixard::disks

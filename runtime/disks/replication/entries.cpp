@@ -1,0 +1,113 @@
+#include "runtime/disks/replication/entries.hpp"
+
+#include <algorithm>
+#include <limits>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/disks/replication/relay.hpp"
+
+namespace blixard::copies {
+
+static_assert(static_cast<int>(copy_state::out) == pb::Disk::COPY_OUT);
+static_assert(static_cast<int>(copy_state::rewritten) == pb::Disk::COPY_REWRITTEN);
+static_assert(static_cast<int>(change::open) == pb::CopiesChange::OPEN);
+static_assert(any_may_be_newest == former_cluster);
+static_assert(static_cast<int>(change::in_sync) == pb::CopiesChange::IN_SYNC);
+static_assert(static_cast<int>(change::refit) == pb::CopiesChange::REFIT);
+static_assert(static_cast<int>(change::verify) == pb::CopiesChange::VERIFY);
+static_assert(static_cast<int>(change::hand_over) == pb::CopiesChange::HAND_OVER);
+
+namespace {
+
+/// What the files of all disks prove there at least; 0: nothing.
+std::uint64_t stamp_on(const pb::Vm& vm, std::uint64_t node) {
+  constexpr auto none = std::numeric_limits<std::uint64_t>::max();
+  auto least = none;
+  for (const auto& disk : vm.disks())
+    if (const auto* c = copy_on(disk.copies(), node_id{node}); c != nullptr && !is_unstamped(disk))
+      least = std::min(least, c->stamp());
+  return least == none ? 0 : least;
+}
+
+}  // namespace
+
+decision decision_of(const pb::Vm& vm, const node_addresses& where) {
+  decision d;
+  d.generation = vm.copies_generation();
+  d.open = vm.disks_open();
+  d.opener = vm.disks_opener();
+  d.verify = vm.verifying().id();
+  d.repair_from = node_id{vm.verifying().repair_from()};
+  d.vm = {.generation = vm.generation(),
+          .node = node_id{vm.node()},
+          .placed = vm.placed_index(),
+          .to = node_id{moves_live(vm) ? vm.move_to() : 0},
+          .verify = vm.moving().verify(),
+          .came_with = vm.arrival().generation()};
+  if (vm.disks().empty()) return d;
+  for (const auto& c : vm.disks(0).copies()) {
+    const auto address = where.find(node_id{c.node()});
+    d.copies.push_back({.node = node_id{c.node()},
+                        .state = static_cast<copy_state>(c.state()),
+                        .stamp = stamp_on(vm, c.node()),
+                        .placed = c.placed(),
+                        .address = address == where.end() ? std::string{} : address->second});
+  }
+  return d;
+}
+
+pb::CopiesChange change_of(const wish& w, vm_id vm, node_id self) {
+  pb::CopiesChange out;
+  out.set_vm(vm.value());
+  out.set_node(self.value());
+  out.set_generation(w.generation);
+  out.set_what(static_cast<pb::CopiesChange::What>(w.what));
+  out.set_copy(w.copy.value());
+  out.set_percent(w.percent);
+  out.set_opener(w.opener);
+  out.set_disks(w.disks);
+  out.set_differed(w.differed);
+  out.set_vm_generation(w.vm_generation);
+  out.set_still_ms(w.still_ms);
+  for (const auto node : w.stamped) out.add_stamped(node.value());
+  if (w.what != change::verify) return out;
+  auto& verified = *out.mutable_verified();
+  verified.set_id(w.verify);
+  verified.set_unreadable(w.unreadable);
+  for (const auto& found : w.found) {
+    auto& one = *verified.add_copies();
+    one.set_node(found.node.value());
+    one.set_differing(found.differing);
+    one.set_more(found.more);
+    one.set_first_block(found.first);
+    one.set_unreadable(found.unreadable);
+    one.set_repaired(found.repaired);
+  }
+  return out;
+}
+
+pb::Why why_of(const move_failure& f) {
+  pb::Why out;
+  out.set_said(f.said);
+  switch (f.why) {
+    case move_failure::cause::said:
+      out.set_code(pb::Why::SAID);
+      break;
+    case move_failure::cause::stalled:
+      out.set_code(pb::Why::MOVE_STALLED);
+      out.add_n(move_patience_ms);
+      break;
+    case move_failure::cause::differs:
+      out.set_code(pb::Why::MEMORY_DIFFERS);
+      break;
+    case move_failure::cause::copy_out:
+      out.set_code(pb::Why::TARGET_COPY_OUT);
+      out.add_n(f.to.value());
+      break;
+  }
+  return out;
+}
+
+}  // namespace blixard::copies

@@ -1,0 +1,201 @@
+#include "runtime/disks/replication/migration.hpp"
+
+#include <utility>
+
+#include "runtime/base/faults/injected_replication_bugs.hpp"
+
+namespace blixard::copies {
+
+// ---------------------------------------------------------------- the source
+
+void move_source::decide(const whereabouts& vm, std::uint64_t now_ms) {
+  if (vm.generation < vm_.generation) return;
+  vm_ = vm;
+  if (failure_ && failure_->generation < vm.generation) failure_.reset();
+  if (!vm.to && !planted(copies_bug::handed_to_old_copy)) fail(move_failure::cause::copy_out);
+  settle(now_ms);
+}
+
+void move_source::disks(disks_are now, std::uint64_t now_ms) {
+  disks_ = now;
+  settle(now_ms);
+}
+
+bool move_source::begin(std::uint64_t generation, std::uint64_t now_ms) {
+  if (at_ != stage::idle || generation != vm_.generation || generation == try_.generation ||
+      !vm_.to || vm_.node != self_)
+    return false;
+  try_ = vm_;
+  cancelled_ = false;
+  sent_bytes_ = stopped_ms_ = 0;
+  steps_.push_back(move_step::spare_guest);
+  enter(stage::waits, now_ms);
+  settle(now_ms);
+  return true;
+}
+
+void move_source::sent(std::uint64_t bytes, std::uint64_t of_bytes, std::uint64_t now_ms) {
+  if (at_ != stage::sends || bytes <= sent_bytes_) return;
+  sent_bytes_ = bytes;
+  moved_ms_ = now_ms;
+  if (of_bytes != 0 && bytes / sent_times_max >= of_bytes) hold();
+  if (planted(copies_bug::closed_while_it_may_run) && disks_ != disks_are::none)
+    steps_.push_back(move_step::close_disks);
+  if (planted(copies_bug::handed_over_early)) completed(now_ms);
+}
+
+void move_source::completed(std::uint64_t now_ms) {
+  if (at_ != stage::sends) return;
+  hold();
+  still_ms_ = stopped_ms_ == 0 ? 0 : now_ms - stopped_ms_;
+  if (is_off()) return stay();
+  if (!try_.verify) return close(now_ms);
+  steps_.push_back(move_step::compare);
+  enter(stage::compares, now_ms);
+}
+
+void move_source::failed(std::string why, std::uint64_t /*now_ms*/) {
+  if (at_ != stage::sends) return;
+  fail(move_failure::cause::said, std::move(why));
+  stay();
+}
+
+void move_source::compared(std::string differences, std::uint64_t now_ms) {
+  if (at_ != stage::compares) return;
+  if (differences.empty()) return close(now_ms);
+  fail(move_failure::cause::differs, std::move(differences));
+  settle(now_ms);
+}
+
+void move_source::lost(std::string why, std::uint64_t now_ms) {
+  fail(move_failure::cause::said, std::move(why));
+  settle(now_ms);
+}
+
+void move_source::tick(std::uint64_t now_ms) {
+  if (const auto wake = wake_ms(); wake && *wake <= now_ms) fail(move_failure::cause::stalled);
+  settle(now_ms);
+}
+
+/// Where it waits for the cluster, giving up would wait for the cluster, too.
+std::optional<std::uint64_t> move_source::wake_ms() const noexcept {
+  const bool waits = at_ == stage::waits || at_ == stage::sends || at_ == stage::compares;
+  return waits && !is_off() ? std::optional{moved_ms_ + move_patience_ms} : std::nullopt;
+}
+
+std::optional<wish> move_source::wanted() const {
+  if (at_ != stage::hands_over || is_off()) return {};
+  return wish{.what = change::hand_over,
+              .copy = try_.to,
+              .vm_generation = try_.generation,
+              .still_ms = still_ms_};
+}
+
+void move_source::settle(std::uint64_t now_ms) {
+  if (at_ == stage::idle || at_ == stage::ended) return;
+  if (vm_.node != self_ ||
+      (vm_.placed != try_.placed && !planted(copies_bug::source_of_another_stay))) {
+    steps_.push_back(move_step::end);
+    return enter(stage::ended, now_ms);
+  }
+  switch (at_) {
+    case stage::waits:
+      if (is_off()) return stay();
+      if (disks_ != disks_are::none && disks_ != disks_are::open) return;
+      if (stops_first_) hold();
+      steps_.push_back(move_step::send);
+      return enter(stage::sends, now_ms);
+    case stage::sends:
+      if (is_off() && !std::exchange(cancelled_, true)) steps_.push_back(move_step::cancel);
+      return;
+    case stage::compares:
+      if (is_off()) stay();
+      return;
+    case stage::closes:
+      if (disks_ == disks_are::open || disks_ == disks_are::busy) return;
+      if (is_off()) return stay();
+      if (disks_ == disks_are::closed && !planted(copies_bug::source_keeps_locks))
+        steps_.push_back(move_step::release_locks);
+      return enter(stage::hands_over, now_ms);
+    case stage::hands_over:
+      // That it has failed is not enough: its wish may be on its way.
+      if (vm_.generation != try_.generation ||
+          (failure_ && planted(copies_bug::source_goes_on_early)))
+        stay();
+      return;
+    case stage::idle:
+    case stage::ended:
+      return;
+  }
+}
+
+/// The first cause counts.
+void move_source::fail(move_failure::cause why, std::string said) {
+  if (at_ == stage::idle || at_ == stage::ended || is_off()) return;
+  failure_ = {.generation = try_.generation, .why = why, .to = try_.to, .said = std::move(said)};
+}
+
+void move_source::enter(stage next, std::uint64_t now_ms) noexcept {
+  at_ = next;
+  moved_ms_ = now_ms;
+}
+
+void move_source::close(std::uint64_t now_ms) {
+  if (planted(copies_bug::handed_over_open)) return enter(stage::hands_over, now_ms);
+  if (disks_ != disks_are::none) steps_.push_back(move_step::close_disks);
+  enter(stage::closes, now_ms);
+  settle(now_ms);
+}
+
+void move_source::hold() {
+  if (!std::exchange(holds_, true)) steps_.push_back(move_step::hold_guest);
+}
+
+/// Precondition: QEMU sends nothing, and no hand-over of this try can be applied.
+void move_source::stay() {
+  const bool has_closed = at_ == stage::closes || at_ == stage::hands_over;
+  if (has_closed && disks_ == disks_are::closed) steps_.push_back(move_step::open_disks);
+  steps_.push_back(move_step::let_go);
+  holds_ = false;
+  at_ = stage::idle;
+}
+
+// ---------------------------------------------------------------- the target
+
+void move_target::decide(const whereabouts& vm, std::uint64_t now_ms) {
+  if (vm.generation < vm_.generation) return;
+  vm_ = vm;
+  settle(now_ms);
+}
+
+void move_target::disks(disks_are now, std::uint64_t now_ms) {
+  disks_ = now;
+  settle(now_ms);
+}
+
+void move_target::loaded(std::uint64_t now_ms) {
+  if (!loaded_ms_) loaded_ms_ = now_ms;
+  settle(now_ms);
+}
+
+void move_target::failed() {
+  if (!loaded_ms_ && !std::exchange(is_over_, true)) steps_.push_back(move_step::end);
+}
+
+void move_target::settle(std::uint64_t now_ms) {
+  if (is_over_ || vm_.generation <= generation_) return;
+  // The VM may have come by a cold move or a failover since: this memory is older than its disks.
+  if (vm_.node != self_ ||
+      (vm_.came_with != generation_ && !planted(copies_bug::any_memory_goes_on))) {
+    is_over_ = true;
+    return steps_.push_back(move_step::end);
+  }
+  if (!loaded_ms_ && !planted(copies_bug::handed_over_early)) return;
+  if (has_disks_ && !std::exchange(opens_, true)) steps_.push_back(move_step::open_disks);
+  if (has_disks_ && disks_ != disks_are::open && !planted(copies_bug::goes_on_unopened)) return;
+  is_over_ = true;
+  still_ms_ = now_ms - loaded_ms_.value_or(now_ms);
+  steps_.push_back(move_step::let_go);
+}
+
+}  // namespace blixard::copies

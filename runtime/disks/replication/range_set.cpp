@@ -1,0 +1,91 @@
+#include "runtime/disks/replication/range_set.hpp"
+
+#include <algorithm>
+#include <bit>
+
+namespace blixard::copies {
+
+range_set::range_set(std::uint64_t size) : size_(size) {
+  for (auto bits = size; levels_.empty() || bits > 1;) {
+    bits = (bits + 63) / 64;
+    levels_.emplace_back(bits);
+  }
+}
+
+std::uint32_t range_set::lacks(stretch s) const noexcept {
+  std::uint32_t n = 0;
+  for (auto r = s.first; r < s.end(); ++r) n += contains(r) ? 0 : 1;
+  return n;
+}
+
+void range_set::insert(std::uint64_t range) noexcept {
+  if (contains(range)) return;
+  ++count_;
+  for (auto& level : levels_) {
+    auto& word = level[range / 64];
+    const bool known_above = word != 0;
+    word |= std::uint64_t{1} << (range % 64);
+    if (known_above) return;
+    range /= 64;
+  }
+}
+
+void range_set::erase(std::uint64_t range) noexcept {
+  if (!contains(range)) return;
+  --count_;
+  for (auto& level : levels_) {
+    auto& word = level[range / 64];
+    word &= ~(std::uint64_t{1} << (range % 64));
+    if (word != 0) return;
+    range /= 64;
+  }
+}
+
+void range_set::insert(const range_set& other) noexcept {
+  if (other.empty()) return;
+  other.each_word(levels_.size() - 1, 0, [&](std::uint64_t index) {
+    const auto fresh = other.levels_.front()[index] & ~levels_.front()[index];
+    if (fresh == 0) return;
+    insert(index * 64 + static_cast<unsigned>(std::countr_zero(fresh)));  // marks it above
+    levels_.front()[index] |= fresh;
+    count_ += static_cast<unsigned>(std::popcount(fresh)) - 1U;
+  });
+}
+
+void range_set::insert_all() noexcept {
+  auto bits = size_;
+  for (auto& level : levels_) {
+    std::ranges::fill(level, ~std::uint64_t{0});
+    if (bits % 64 != 0) level.back() = (std::uint64_t{1} << (bits % 64)) - 1;
+    bits = level.size();
+  }
+  count_ = size_;
+}
+
+void range_set::wipe(std::size_t level, std::uint64_t index) noexcept {
+  auto& word = levels_[level][index];
+  if (level > 0)
+    for (auto bits = word; bits != 0; bits &= bits - 1)
+      wipe(level - 1, index * 64 + static_cast<unsigned>(std::countr_zero(bits)));
+  word = 0;
+}
+
+void range_set::clear() noexcept {
+  if (!empty()) wipe(levels_.size() - 1, 0);
+  count_ = 0;
+}
+
+stretch range_set::take_first(std::uint32_t max) noexcept {
+  if (empty() || max == 0) return {};
+  std::uint64_t first = 0;
+  for (auto level = levels_.size(); level-- > 0;)
+    first = first * 64 + static_cast<unsigned>(std::countr_zero(levels_[level][first]));
+  stretch taken{first, 0};
+  while (taken.count < max && taken.end() < size_ && contains(taken.end())) {
+    erase(taken.end());
+    ++taken.count;
+  }
+  return taken;
+}
+
+}  // namespace blixard::copies

@@ -1,0 +1,337 @@
+#include "runtime/disks/replication/relay.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
+#include "runtime/disks/replication/peer.hpp"
+
+namespace blixard::copies {
+namespace {
+
+/// A round may leave half of its own size behind, and these.
+constexpr std::uint64_t always_remembered = 16;
+
+}  // namespace
+
+void backlog::lost() noexcept {
+  missed.insert(todo);
+  todo.clear();
+  if (!planted(copies_bug::unsynced_forgotten)) {
+    missed.insert(unsynced);
+    missed.insert(syncing);
+  }
+  unsynced.clear();
+  syncing.clear();
+}
+
+void backlog::is_equal() noexcept {
+  for (auto* set : {&unknown, &missed, &todo, &unsynced, &syncing}) set->clear();
+}
+
+relay::relay(const settings& s) : settings_(s), ops_(s.ops_max), own_(s.own) {
+  CHECK_GT(s.ranges, std::uint64_t{0});
+  CHECK_NE(s.opener, std::uint64_t{0});
+  slowed_.reserve(s.ops_max);
+}
+
+relay::~relay() = default;
+
+// --- writes and flushes
+
+void relay::forward(peer& to, std::uint32_t op, clock_ms now_ms) {
+  if (to.owes++ == 0) to.heard_ms = now_ms;
+  actions_.push_back({.what = action::kind::forward, .op = op, .copy = to.node});
+}
+
+void relay::write(std::uint32_t op, stretch ranges, std::uint64_t now_ms) {
+  auto& o = ops_[op];
+  CHECK_EQ(int{o.waits}, 0);
+  o.ranges = ranges;
+  o.since_ms = now_ms;
+  for (std::size_t slot = 0; slot < peers_max; ++slot) {
+    auto* const p = peers_[slot].get();
+    if (p == nullptr) continue;
+    switch (p->is) {
+      case standing::mode::in_step:
+        if (!planted(copies_bug::unanswered_forgotten)) p->ranges.unsynced.insert(ranges);
+        if (settings_.lag_ms != 0) {
+          forward_late(slot, op, now_ms);
+          break;
+        }
+        forward(*p, op, now_ms);
+        o.waits |= bit(slot);
+        break;
+      case standing::mode::held:
+        o.waits |= bit(slot);  // remembered when it is let go
+        break;
+      case standing::mode::behind:
+        if (may_remember(slot, ranges)) {
+          p->ranges.missed.insert(ranges);
+        } else {
+          o.waits |= bit(slot);
+          slowed_.push_back(op);
+        }
+        break;
+    }
+  }
+  answer_if_done(op);
+}
+
+void relay::flush(std::uint32_t op, std::uint64_t now_ms) {
+  auto& o = ops_[op];
+  CHECK_EQ(int{o.waits}, 0);
+  o.ranges = {};
+  o.since_ms = now_ms;
+  // QEMU also flushes for a guest that does not run, when somebody pauses it: there is nothing new,
+  // and whoever waits for that keeps QEMU from hearing that it may go on.
+  if (guest_ == guest::waits || guest_ == guest::gone) return answer_if_done(op);
+  for (std::size_t slot = 0; slot < peers_max; ++slot) {
+    auto* const p = peers_[slot].get();
+    if (p == nullptr || p->is == standing::mode::behind) continue;
+    if (p->is == standing::mode::in_step && settings_.lag_ms != 0) {
+      forward_late(slot, op, now_ms);
+      continue;
+    }
+    o.waits |= bit(slot);
+    if (p->is == standing::mode::held) continue;
+    forward(*p, op, now_ms);
+    if (!p->flush) sync_began(slot, op);
+  }
+  answer_if_done(op);
+}
+
+// --- later than the guest hears
+
+void relay::forward_late(std::size_t slot, std::uint32_t op, clock_ms now_ms) {
+  auto& p = *peers_[slot];
+  const auto ranges = ops_[op].ranges;
+  const auto number = p.first_late + static_cast<std::uint32_t>(p.late.size());
+  const bool may = may_lag(p, now_ms);
+  if (p.late.empty()) p.late_moved_ms = now_ms;
+  if (p.owes++ == 0) p.heard_ms = now_ms;
+  p.late.push_back({.ranges = ranges, .told_ms = may ? now_ms : 0});
+  p.late_ranges += ranges.count;
+  if (ranges.count == 0 && !p.late_flush) {  // what was sent before it is durable with it
+    p.late_flush = number;
+    std::swap(p.ranges.syncing, p.ranges.unsynced);
+  }
+  actions_.push_back(
+      {.what = action::kind::forward, .op = op, .job = number, .copy = p.node, .late = true});
+  if (may) return;
+  ops_[op].waits |= bit(slot);
+  p.delayed.emplace_back(op, number);
+}
+
+/// Some time is left, for what is under way to the guest.
+bool relay::may_lag(const peer& p, clock_ms now_ms) const noexcept {
+  if (planted(copies_bug::late_without_end)) return true;
+  if (p.late_ranges >= late_ranges_max || p.late.size() >= late_ranges_max) return false;
+  const auto told_ms = p.late.empty() ? 0 : p.late.front().told_ms;
+  return told_ms == 0 || now_ms < told_ms + settings_.lag_ms * 3 / 4;
+}
+
+void relay::arrived(node_id copy, std::uint32_t number, std::uint64_t now_ms) {
+  auto* const p = find(copy);
+  if (p == nullptr || !p->connected || number - p->first_late >= p->late.size()) return;
+  --p->owes;
+  p->heard_ms = p->late_moved_ms = now_ms;
+  p->late[number - p->first_late].arrived = true;
+  if (p->late_flush == number) {
+    p->ranges.syncing.clear();
+    p->late_flush.reset();
+  }
+  while (!p->late.empty() && p->late.front().arrived) {
+    p->late_ranges -= p->late.front().ranges.count;
+    p->late.pop_front();
+    ++p->first_late;
+  }
+  release_late(slot_of(*p), now_ms);
+  if (guest_ == guest::gone || verifying_.still_until_ms != 0) settle(now_ms);
+}
+
+/// The guest hears of what has arrived, and of what may be late by now.
+void relay::release_late(std::size_t slot, clock_ms now_ms) {
+  auto& p = *peers_[slot];
+  while (!p.delayed.empty()) {
+    const auto [op, number] = p.delayed.front();
+    const auto at = number - p.first_late;
+    const bool is_there = at >= p.late.size() || p.late[at].arrived;
+    if (!is_there && !may_lag(p, now_ms)) return;
+    if (!is_there) p.late[at].told_ms = now_ms;
+    p.delayed.pop_front();
+    ops_[op].waits &= static_cast<std::uint8_t>(~bit(slot));
+    answer_if_done(op);
+  }
+}
+
+/// QEMU is gone: whether the copies in step have all that it has written on their disks. Asks for
+/// what is missing.
+bool relay::has_drained(clock_ms now_ms) {
+  if ((settings_.lag_ms == 0 && !resting_) || planted(copies_bug::late_is_closed)) return true;
+  bool drained = true;
+  for (const auto& p : peers_) {
+    if (!p || p->is != standing::mode::in_step) continue;
+    if (p->late.empty() && p->ranges.unsynced.empty() && p->ranges.syncing.empty()) continue;
+    drained = false;
+    if (p->late.empty() && jobs_of(p->node) == 0)
+      start({.what = action::kind::sync, .copy = p->node}, now_ms);
+  }
+  return drained;
+}
+
+/// What the copy has acknowledged by now is durable when this flush is answered; what is under way
+/// may come behind it.
+void relay::sync_began(std::size_t slot, std::uint32_t op) {
+  auto& p = *peers_[slot];
+  p.flush = op;
+  std::swap(p.ranges.syncing, p.ranges.unsynced);
+  if (planted(copies_bug::sync_covers_all)) return;
+  for (const auto& o : ops_)
+    if ((o.waits & bit(slot)) != 0) p.ranges.unsynced.insert(o.ranges);
+}
+
+void relay::answered(node_id copy, std::uint32_t op, std::uint64_t now_ms) {
+  auto* const p = find(copy);
+  if (p == nullptr || !p->connected || p->owes == 0) return;
+  --p->owes;
+  p->heard_ms = now_ms;
+  if (p->flush == op) {
+    p->ranges.syncing.clear();
+    p->flush.reset();
+  }
+  auto& o = ops_[op];
+  const auto its = bit(slot_of(*p));
+  if ((o.waits & its) == 0) return;  // QEMU is gone
+  if (planted(copies_bug::unanswered_forgotten)) p->ranges.unsynced.insert(o.ranges);
+  o.waits &= static_cast<std::uint8_t>(~its);
+  answer_if_done(op);
+}
+
+void relay::answer_if_done(std::uint32_t op) {
+  if (ops_[op].waits == 0) actions_.push_back({.what = action::kind::answer, .op = op});
+}
+
+/// The copy counts for nothing any more: what waited for it is remembered and answered.
+void relay::release(std::size_t slot) {
+  if (peers_[slot]->node == brought_up_) slowed_.clear();
+  for (std::uint32_t op = 0; op < ops_.size(); ++op) {
+    auto& o = ops_[op];
+    if ((o.waits & bit(slot)) == 0) continue;
+    if (!planted(copies_bug::unanswered_forgotten)) peers_[slot]->ranges.missed.insert(o.ranges);
+    o.waits &= static_cast<std::uint8_t>(~bit(slot));
+    answer_if_done(op);
+  }
+}
+
+/// A guest that writes faster than is copied would never be caught up with.
+bool relay::may_remember(std::size_t slot, stretch s) const {
+  const auto& p = *peers_[slot];
+  if (p.node != brought_up_ || round_.size == 0 || guest_ != guest::runs || spared_) return true;
+  if (planted(copies_bug::never_slower)) return true;
+  const auto more = p.ranges.missed.lacks(s);
+  return more == 0 || p.ranges.missed.count() + more <= round_.copied / 2 + always_remembered;
+}
+
+void relay::release_slowed(bool all) {
+  if (slowed_.empty()) return;
+  auto* const p = find(brought_up_);
+  const auto slot = slot_of(*p);
+  auto next = slowed_.begin();
+  for (; next != slowed_.end(); ++next) {
+    auto& o = ops_[*next];
+    if (!all && !may_remember(slot, o.ranges)) break;
+    p->ranges.missed.insert(o.ranges);
+    o.waits &= static_cast<std::uint8_t>(~bit(slot));
+    answer_if_done(*next);
+  }
+  slowed_.erase(slowed_.begin(), next);
+}
+
+// --- the guest
+
+void relay::stood_still(std::uint64_t now_ms) {
+  if (guest_ != guest::told_to_stop) return;
+  guest_ = guest::still;
+  if (resting_) return ended(true, now_ms);
+  settle(now_ms);
+}
+
+void relay::rest(std::uint64_t now_ms) {
+  if (resting_ || guest_ == guest::gone) return;
+  resting_ = true;
+  const bool stands = guest_ == guest::still || guest_ == guest::waits;
+  if (stands || planted(copies_bug::rests_while_it_runs)) return ended(true, now_ms);
+  settle(now_ms);
+}
+
+void relay::spare_guest(bool spared, std::uint64_t now_ms) {
+  if (spared == std::exchange(spared_, spared)) return;
+  // A round cannot end meanwhile: it slows nobody down, and is no measure for the next one.
+  release_slowed(true);
+  if (!round_.last) round_ = {};
+  settle(now_ms);
+}
+
+/// Not while writes wait for the cluster: QEMU would wait for them.
+void relay::come_to_rest() {
+  if (!resting_ || guest_ != guest::runs || is_anybody_held()) return;
+  guest_ = guest::told_to_stop;
+  release_slowed(true);
+  actions_.push_back({.what = action::kind::stand_still});
+}
+
+void relay::ended(bool clean, std::uint64_t now_ms) {
+  const auto owes_nothing = [](const std::unique_ptr<peer>& p) {
+    return !p || p->is != standing::mode::in_step ||
+           (p->ranges.unsynced.empty() && p->ranges.syncing.empty());
+  };
+  // Where there is time to ask for what is missing, has_drained() does.
+  const bool may_ask = settings_.lag_ms != 0 || resting_;
+  clean_end_ = (clean && (may_ask || std::ranges::all_of(peers_, owes_nothing))) ||
+               planted(copies_bug::killed_is_closed);
+  guest_ = guest::gone;
+  for (std::uint32_t op = 0; op < ops_.size(); ++op) {
+    const bool waited = std::exchange(ops_[op].waits, std::uint8_t{0}) != 0;
+    if (waited && resting_) answer_if_done(op);  // QEMU is still there: as in flush()
+  }
+  for (const auto& p : peers_)
+    if (p) p->delayed.clear();
+  slowed_.clear();
+  settle(now_ms);
+}
+
+bool relay::is_finished() const noexcept {
+  if (guest_ != guest::gone) return false;
+  const auto* const own = decided_of(settings_.self);
+  return !clean_end_ || !begun_ || !decision_.open || own == nullptr ||
+         own->state != copy_state::in_sync;
+}
+
+// --- what it tells
+
+std::vector<standing> relay::standings() const {
+  const auto* const own = decided_of(settings_.self);
+  const bool good = own != nullptr && own->state == copy_state::in_sync;
+  std::vector<standing> all{{.node = settings_.self,
+                             .is = good ? standing::mode::in_step : standing::mode::behind,
+                             .connected = true,
+                             .why = own_why_}};
+  for (const auto& p : peers_) {
+    if (!p) continue;
+    all.push_back({.node = p->node,
+                   .is = p->is,
+                   .connected = p->connected,
+                   .percent = percent_of(*p),
+                   .why = p->why});
+  }
+  return all;
+}
+
+bool relay::is_in_step(node_id copy) const noexcept {
+  const auto* const p = find(copy);
+  return p != nullptr && p->is == standing::mode::in_step && p->late.empty();
+}
+
+}  // namespace blixard::copies

@@ -1,1 +1,0 @@
-blixard_library(figures LINK blixard_base blixard_messages blixard_proto)

@@ -1,0 +1,234 @@
+#include "runtime/guard/process/cgroup.hpp"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <csignal>
+#include <filesystem>
+#include <optional>
+#include <sstream>
+#include <vector>
+
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/record.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr const char* leaf = "/blixard-node";
+constexpr std::array controllers{"memory", "cpu", "pids"};
+constexpr std::uint64_t nothing = 1ULL << 60U;  // version 1 has a number for "no limit", too
+
+bool has_word(const std::string& list, std::string_view word) {
+  std::istringstream words{list};
+  for (std::string one; std::getline(words, one, ',');)
+    if (one == word) return true;
+  return false;
+}
+
+/// Our group in the hierarchy of that controller; of version 2 where it is empty.
+std::optional<std::string> group_of(const std::string& root, std::string_view controller) {
+  std::istringstream groups{read_file(root + "/proc/self/cgroup").value_or("")};
+  for (std::string line; std::getline(groups, line);) {
+    const auto first = line.find(':');
+    const auto second = line.find(':', first + 1);
+    if (first == std::string::npos || second == std::string::npos) continue;
+    const auto names = line.substr(first + 1, second - first - 1);
+    if (controller.empty() ? names.empty() : has_word(names, controller))
+      return line.substr(second + 1);
+  }
+  return std::nullopt;
+}
+
+struct mount_point {
+  std::string shows;  // the group that is its root: another one than "/" in some containers
+  std::string path;
+};
+
+/// Where that hierarchy is mounted.
+/// mountinfo: id parent device root mount-point options... - type source options
+std::optional<mount_point> mount_of(const std::string& root, std::string_view controller) {
+  std::istringstream mounts{read_file(root + "/proc/self/mountinfo").value_or("")};
+  for (std::string line; std::getline(mounts, line);) {
+    const auto dash = line.find(" - ");
+    if (dash == std::string::npos) continue;
+    std::istringstream front{line};
+    std::istringstream back{line.substr(dash + 3)};
+    std::string skip;
+    std::string type;
+    std::string options;
+    mount_point m;
+    front >> skip >> skip >> skip >> m.shows >> m.path;
+    back >> type >> skip >> options;
+    if (controller.empty() ? type == "cgroup2" : type == "cgroup" && has_word(options, controller))
+      return mount_point{m.shows, root + m.path};
+  }
+  return std::nullopt;
+}
+
+/// The directories from our own group up to what is mounted.
+std::vector<std::string> way_up(const std::string& root, std::string_view controller) {
+  auto group = group_of(root, controller);
+  const auto mount = mount_of(root, controller);
+  if (!group || !mount) return {};
+  if (mount->shows != "/")
+    group = group->starts_with(mount->shows) ? group->substr(mount->shows.size()) : "";
+  std::vector<std::string> out;
+  for (std::string at = *group; !at.empty() && at != "/"; at.resize(at.rfind('/')))
+    out.push_back(mount->path + at);
+  out.push_back(mount->path);
+  return out;
+}
+
+/// Numbers of a file; nothing where it has words ("max") or is not there.
+std::optional<std::uint64_t> read_number(const std::string& path) {
+  const auto text = read_file(path, 64);
+  std::uint64_t value = 0;
+  if (!text || std::from_chars(text->data(), text->data() + text->size(), value).ec != std::errc{})
+    return std::nullopt;
+  return value;
+}
+
+template <class Number>
+void lower(Number& limit, Number to) {
+  if (to != 0) limit = limit == 0 ? to : std::min(limit, to);
+}
+
+std::uint32_t whole_processors(std::uint64_t quota_us, std::uint64_t period_us) {
+  return period_us == 0 ? 0 : static_cast<std::uint32_t>((quota_us + period_us - 1) / period_us);
+}
+
+/// Whether systemd has given the group away (Delegate=yes), to the service that it made it for.
+/// That it can be written to says nothing: root may write to all, a user to those of the session.
+bool is_our_own(const std::string& group) {
+  const auto has = [&group](const char* mark) {
+    char value = 0;
+    return ::getxattr(group.c_str(), mark, &value, 1) == 1 && value == '1';
+  };
+  return group.ends_with(".service") && (has("user.delegate") || has("trusted.delegate"));
+}
+
+/// A group may give controllers once it has no process itself.
+bool move_all(const std::string& from, const std::string& to) {
+  std::istringstream processes{read_file(from + "/cgroup.procs").value_or("")};
+  bool all = true;
+  for (std::string pid; std::getline(processes, pid);)
+    all = write_control(to + "/cgroup.procs", pid) && all;
+  return all;
+}
+
+/// Returns how many of them there are now.
+int give(const std::string& group, char sign) {
+  int given = 0;
+  for (const char* name : controllers)
+    given += write_control(group + "/cgroup.subtree_control", sign + std::string(name)) ? 1 : 0;
+  return given;
+}
+
+/// Waits until nobody has the other end any more, then takes the controllers back.
+[[noreturn]] void watch(int life, const std::string& group) {
+  ::setsid();
+  ::prctl(PR_SET_NAME, "blixard-limits");
+  ::dup2(life, 0);
+  ::close_range(1, ~0U, 0);
+  char none = 0;
+  while (::read(0, &none, 1) < 0 && errno == EINTR) {
+  }
+  give(group, '-');
+  ::_exit(0);
+}
+
+}  // namespace
+
+bool write_control(const std::string& path, const std::string& text) {
+  const unique_fd fd{::open(path.c_str(), O_WRONLY | O_CLOEXEC)};
+  return fd && ::write(fd.get(), text.data(), text.size()) == static_cast<ssize_t>(text.size());
+}
+
+std::string own_cgroup(const std::string& root) {
+  const auto up = way_up(root, "");
+  return up.empty() ? std::string{} : up.front();
+}
+
+cgroup_limits limits_of_own_cgroup(const std::string& root) {
+  cgroup_limits out;
+  for (const auto& at : way_up(root, "")) {
+    lower(out.memory_bytes, read_number(at + "/memory.max").value_or(0));
+    std::istringstream time{read_file(at + "/cpu.max", 64).value_or("")};
+    std::uint64_t quota = 0;
+    std::uint64_t period = 0;
+    if (time >> quota >> period) lower(out.vcpus, whole_processors(quota, period));
+  }
+  for (const auto& at : way_up(root, "memory")) {
+    const auto bytes = read_number(at + "/memory.limit_in_bytes").value_or(0);
+    if (bytes < nothing) lower(out.memory_bytes, bytes);
+  }
+  for (const auto& at : way_up(root, "cpu"))
+    lower(out.vcpus, whole_processors(read_number(at + "/cpu.cfs_quota_us").value_or(0),
+                                      read_number(at + "/cpu.cfs_period_us").value_or(0)));
+  return out;
+}
+
+std::string cgroup_for_vms(const std::string& own) {
+  return own.ends_with(leaf) ? own.substr(0, own.size() - std::string_view{leaf}.size()) : own;
+}
+
+vm_controllers::vm_controllers(const std::string& root) {
+  const auto group = cgroup_for_vms(own_cgroup(root));
+  if (!is_our_own(group)) return;
+  const auto own = group + leaf;
+  if (::mkdir(own.c_str(), 0755) != 0 && errno != EEXIST) return;
+  std::array<int, 2> life{};
+  if (!move_all(group, own) || ::pipe2(life.data(), O_CLOEXEC) != 0) return;
+  const unique_fd watched{life[0]};
+  life_ = unique_fd{life[1]};
+  const auto watcher = ::fork();
+  if (watcher == 0) watch(watched.get(), group);
+  if (watcher > 0 && give(group, '+') > 0) group_ = group;
+}
+
+vm_controllers::~vm_controllers() = default;
+
+vm_cgroup::bounds bounds_of(const launch_plan& plan) {
+  vm_cgroup::bounds b{plan.memory_bytes, plan.vcpus, processes_max};
+  if (plan.backend == backend_kind::process) return b;
+  // Its program, buffers for devices and threads for disks; page tables and the like grow with the
+  // guest.
+  constexpr std::uint64_t own_bytes = 512 * limits::MiB;
+  constexpr std::uint64_t grows = 32;
+  constexpr std::uint64_t translated_bytes =
+      limits::GiB;  // what TCG keeps of translated code at most
+  if (b.memory_bytes != 0) b.memory_bytes += own_bytes + b.memory_bytes / grows;
+  if (b.memory_bytes != 0 && plan.accelerator == "tcg") b.memory_bytes += translated_bytes;
+  if (b.vcpus != 0) ++b.vcpus;  // for devices and disks
+  return b;
+}
+
+vm_cgroup::bounds set_limits(const std::string& group, const vm_cgroup::bounds& wanted) {
+  constexpr std::uint64_t period_us = 100'000;
+  const auto limited = [&group](auto bound, const char* file, const std::string& text) {
+    return bound != 0 && write_control(group + file, text) ? bound : 0;
+  };
+  return {limited(wanted.memory_bytes, "/memory.max", std::to_string(wanted.memory_bytes)),
+          limited(wanted.vcpus, "/cpu.max",
+                  std::to_string(wanted.vcpus * period_us) + " " + std::to_string(period_us)),
+          limited(wanted.processes, "/pids.max", std::to_string(wanted.processes))};
+}
+
+void restore_vm_limits(const std::string& data_dir) {
+  std::error_code failed;
+  for (std::filesystem::directory_iterator vm{data_dir + "/vms", failed}, end; !failed && vm != end;
+       vm.increment(failed)) {
+    const auto plan = decode_plan(read_file(vm->path() / name_of::spec).value_or(""));
+    const auto state = decode_state(read_file(vm->path() / name_of::state).value_or(""));
+    if (plan && state && !state->cgroup.empty()) set_limits(state->cgroup, bounds_of(*plan));
+  }
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,93 @@
+#include "runtime/guard/process/disk_hotplug.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/disks/io/nbd.hpp"
+#include "runtime/guard/shared/files.hpp"
+
+namespace blixard::vm {
+
+disk_fitter::disk_fitter(const launch_plan& plan, guard_monitor& qemu,
+                         std::unique_ptr<guard_disks>& copies, guard_state& state)
+    : qemu_(qemu), copies_(copies), state_(state), plugs_(qemu, plan.disks, plan.ports) {
+  state_.plugs = true;
+  state_.disks = plan.disks;
+  state_.ports = plan.ports;
+}
+
+bool disk_fitter::has(const std::string& disk) const {
+  return std::ranges::find(plugs_.disks(), disk) != plugs_.disks().end();
+}
+
+/// One that the guest has not yet is plugged in later.
+tl::expected<guard_disks::disk, error> disk_fitter::prepare(const fitted_disks::disk& disk,
+                                                            bool copied, unique_fd lock) {
+  guard_disks::disk out{disk.folder, {}, std::move(lock), disk.unstamped};
+  if (has(disk.id)) return out;
+  plugged_disk fresh{disk.id, disk.name, disk.folder + "/data", {}, {}};
+  if (copied) {
+    auto pair = disks::make_nbd_pair();
+    if (!pair) return tl::unexpected(pair.error());
+    out.socket = std::move(pair->first);
+    fresh.copies = std::move(pair->second);
+    const int held = out.lock ? out.lock.get() : copies_ ? copies_->lock_of(disk.folder) : -1;
+    fresh.lock = duplicate(held);
+  }
+  coming_.push_back(std::move(fresh));
+  return out;
+}
+
+tl::expected<void, error> disk_fitter::fit(std::string_view text, std::vector<unique_fd> locks) {
+  const auto wanted = decode_disks(text);
+  if (!wanted) return tl::unexpected(wanted.error());
+  const bool copied = wanted->copied.node != 0;
+  std::vector<guard_disks::disk> all;
+  coming_.clear();
+  auto next = locks.begin();
+  for (const auto& disk : wanted->disks) {
+    const bool has_lock = disk.lock && next != locks.end();
+    auto one = prepare(disk, copied, has_lock ? std::move(*next++) : unique_fd{});
+    if (!one) return tl::unexpected(one.error());
+    all.push_back(std::move(*one));
+  }
+  if (copied) return copy(wanted->copied, std::move(all));
+  go_on();
+  return {};
+}
+
+tl::expected<void, error> disk_fitter::copy(const copied_disks& how,
+                                            std::vector<guard_disks::disk> all) {
+  if (all.empty()) {  // the last one has gone
+    copies_.reset();
+    state_.halted = state_.closed = false;
+    state_.wish.clear();
+    qemu_.let_go(guard_monitor::cause::copies);
+    changed_ = true;
+    return {};
+  }
+  if (copies_) {
+    copies_->reopen(std::move(all));
+    return {};
+  }
+  auto made = guard_disks::start(how, std::move(all));
+  if (!made) return tl::unexpected(made.error());
+  copies_ = std::move(*made);
+  return {};
+}
+
+void disk_fitter::go_on() {
+  for (auto& disk : std::exchange(coming_, {})) plugs_.plug(std::move(disk));
+}
+
+bool disk_fitter::tick(std::uint64_t now_ms) {
+  plugs_.tick(now_ms);
+  const bool same = state_.disks == plugs_.disks() && state_.ports == plugs_.ports() &&
+                    state_.disks_reason == plugs_.why();
+  state_.disks = plugs_.disks();
+  state_.ports = plugs_.ports();
+  state_.disks_reason = plugs_.why();
+  return std::exchange(changed_, false) || !same;
+}
+
+}  // namespace blixard::vm

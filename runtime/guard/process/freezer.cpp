@@ -1,0 +1,73 @@
+#include "runtime/guard/process/freezer.hpp"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <vector>
+
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/process/cgroup.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr int look_every_ms = 1;
+
+/// Until it says true, or there is no more time.
+template <class Done>
+bool wait_for(Done&& done) {
+  const auto until = monotonic_ms() + freezer::freeze_within_ms;
+  while (!done()) {
+    if (monotonic_ms() >= until) return false;
+    ::poll(nullptr, 0, look_every_ms);
+  }
+  return true;
+}
+
+}  // namespace
+
+bool freezer::freeze() {
+  by_cgroup_ = freeze_cgroup();
+  // Twice: while some of them end, the kernel's lists may miss one.
+  return by_cgroup_ || wait_for([this] { return stop_all() && stop_all(); });
+}
+
+void freezer::thaw() {
+  if (by_cgroup_) write_control(cgroup_ + "/cgroup.freeze", "0");
+  by_cgroup_ = false;
+  for (const auto& [pid, since] : stopped_)
+    if (process_start_time(pid) == since) ::kill(pid, SIGCONT);
+  stopped_.clear();
+  told_.clear();
+}
+
+bool freezer::freeze_cgroup() const {
+  if (cgroup_.empty() || !write_control(cgroup_ + "/cgroup.freeze", "1")) return false;
+  const bool frozen = wait_for([this] {
+    const auto events = read_file(cgroup_ + "/cgroup.events", 256);
+    return events && events->find("frozen 1") != std::string::npos;
+  });
+  if (!frozen) write_control(cgroup_ + "/cgroup.freeze", "0");
+  return frozen;
+}
+
+/// One walk. True: it met nothing that runs, so that nothing can have been started behind it.
+bool freezer::stop_all() {
+  bool all = true;
+  for (const auto& p : descendants_of(::getpid())) {
+    if (p.is_still) continue;
+    // Each thread gets a signal of its own: that of a process may go to one that waits for a disk.
+    for (const auto& thread : awake_threads_of(p.pid)) {
+      all = all && thread.is_in_kernel && told_.contains(thread.id);
+      if (::tgkill(p.pid, thread.id, SIGSTOP) != 0) continue;
+      told_.insert(thread.id);
+      stopped_[p.pid] = p.start_time;
+    }
+  }
+  return all;
+}
+
+}  // namespace blixard::vm

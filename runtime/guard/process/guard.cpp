@@ -1,0 +1,656 @@
+#include "runtime/guard/process/guard.hpp"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/os/exit_code.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/process/cgroup.hpp"
+#include "runtime/guard/process/child.hpp"
+#include "runtime/guard/process/disk_hotplug.hpp"
+#include "runtime/guard/process/freezer.hpp"
+#include "runtime/guard/process/guard_disks.hpp"
+#include "runtime/guard/process/guard_impl.hpp"
+#include "runtime/guard/process/lease_watch.hpp"
+#include "runtime/guard/process/monitor.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/guard/shared/console_input.hpp"
+#include "runtime/guard/shared/exit_reason.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/guard/shared/tap.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr int listen_fd = 3;
+constexpr int lock_fd = 4;  // and behind it the locks of copied disks
+constexpr std::uint64_t orphan_deadline_ms = 5000;
+constexpr std::uint64_t signal_grace_ms = 200;  // between those of a VM and of its guard
+constexpr console_limits error_limits{.file_bytes = 64 * limits::KiB, .files = 2};
+
+constexpr std::size_t last_lines = 100;  // of the console, in which a kernel says why it panicked
+
+/// A guest that comes from another node gets them when that has let go of its disks.
+unsigned inherited_locks(const launch_plan& plan) {
+  return plan.arrives_as != 0 ? 0 : static_cast<unsigned>(plan.copied.folders.size());
+}
+
+struct channel {
+  unique_fd read;
+  unique_fd write;
+};
+std::optional<channel> make_channel() {
+  std::array<int, 2> fds{};
+  if (::pipe2(fds.data(), O_CLOEXEC) != 0) return std::nullopt;
+  return channel{unique_fd{fds[0]}, unique_fd{fds[1]}};
+}
+
+}  // namespace
+
+void complain(const std::string& text) { std::fprintf(stderr, "guard: %s\n", text.c_str()); }
+
+int guard::run() {
+  if (auto ready = prepare(); !ready) {
+    complain(ready.error().message);
+    return EXIT_FAILURE;
+  }
+  if (start()) {
+    while (!child_ended_) turn();
+    conclude();
+  }
+  publish(true);
+  return 0;
+}
+
+tl::expected<void, error> guard::prepare() {
+  // Copies above the standard range, closed on exec; whatever else was inherited is closed.
+  listen_ = duplicate(listen_fd);
+  lock_ = duplicate(lock_fd);
+  if (!listen_ || !lock_) return tl::unexpected(system_error("fds 3 and 4 are needed"));
+  for (unsigned i = 0; i < inherited_locks(plan_); ++i) {
+    const int inherited = lock_fd + 1 + static_cast<int>(i);
+    disk_locks_.push_back(duplicate(inherited));
+    if (!disk_locks_.back()) return tl::unexpected(system_error("a copied disk needs its lock"));
+    ::close(inherited);
+  }
+  ::close(listen_fd);
+  ::close(lock_fd);
+  ::prctl(PR_SET_NAME, "blixard-guard");
+  ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+  // Neither a daemon that is gone nor a log that may not grow ends the VM.
+  for (const int signal : {SIGPIPE, SIGXFSZ}) ::signal(signal, SIG_IGN);
+  sigset_t set;
+  sigemptyset(&set);
+  for (const int signal : {SIGCHLD, SIGTERM, SIGINT, SIGHUP}) sigaddset(&set, signal);
+  ::sigprocmask(SIG_BLOCK, &set, nullptr);
+  signals_ = unique_fd{::signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK)};
+  if (!signals_ || lease_.fd() < 0) return tl::unexpected(system_error("signalfd or timerfd"));
+  auto console = console_writer::open(name_of::console, {.counts = true});
+  if (!console) return tl::unexpected(console.error());
+  console_.emplace(std::move(*console));
+  auto errors = console_writer::open(name_of::errors, error_limits);
+  if (!errors) return tl::unexpected(errors.error());
+  errors_.emplace(std::move(*errors));
+  state_.guard_pid = static_cast<std::uint64_t>(::getpid());
+  state_.guard_start = process_start_time(::getpid()).value_or(0);
+  state_.boot = boot_id_hash();
+  state_.is_arriving = plan_.arrives_as != 0;
+  publish(false);
+  return {};
+}
+
+void guard::end_before_start(ended_by by, std::string reason) {
+  state_.phase = guard_phase::exited;
+  state_.by = by;
+  state_.reason = std::move(reason);
+  if (by == ended_by::start && !plan_.warm.ram.empty())  // it may still be able to boot
+    state_.kept = {.is = kept_memory::step::not_loaded, .why = state_.reason};
+  console_->note("not started: " + state_.reason);
+}
+
+tl::expected<std::string, error> guard::prepare_place() {
+  std::array<char, 4096> cwd{};
+  const std::string tag = ::getcwd(cwd.data(), cwd.size()) != nullptr ? cwd.data() : plan_.uuid;
+  cgroup_ = vm_cgroup::make(cgroup_for_vms(own_cgroup()), tag, bounds_of(plan_));
+  state_.cgroup = cgroup_.path();
+  freezer_ = freezer{cgroup_.path()};
+  if (!is_qemu()) {
+    if (::mkdir(name_of::work, 0700) != 0 && errno != EEXIST)
+      return tl::unexpected(system_error("cannot make its work folder"));
+    return name_of::work;
+  }
+  if (plan_.guard_qmp && !(monitor_ = guard_monitor::open()))
+    return tl::unexpected(system_error("cannot make a monitor"));
+  state_.pauses = monitor_.has_value();
+  if (monitor_) {
+    fitter_.emplace(plan_, *monitor_, disks_, state_);
+    memory_.emplace(*monitor_, state_.memory, plan_.incoming);
+    move_.emplace(plan_, *monitor_, *memory_, disks_, state_);
+    keeper_.emplace(*monitor_, *memory_, state_, plan_.resumes, plan_.warm.state);
+    state_.copies_memory = true;
+    state_.halted = plan_.incoming;
+  }
+  if (!plan_.copied.folders.empty()) {
+    auto disks = guard_disks::start(plan_.copied, std::move(disk_locks_));
+    if (!disks) return tl::unexpected(disks.error());
+    disks_ = std::move(*disks);
+    state_.halted = true;
+    if (monitor_) monitor_->begins_held();
+  }
+  return ".";
+}
+
+tl::expected<std::vector<unique_fd>, error> guard::open_taps() {
+  std::vector<unique_fd> taps;
+  for (const auto& name : plan_.taps) {
+    auto tap = open_tap(name, plan_.network_space);
+    if (!tap) return tl::unexpected(tap.error());
+    taps.emplace_back(::fcntl(tap->get(), F_DUPFD_CLOEXEC, first_tap_fd + taps_max));
+  }
+  give_up_capabilities();
+  return taps;
+}
+
+tl::expected<unique_fd, error> guard::start_tpm() {
+  if (plan_.tpm.program.empty() || !monitor_) return unique_fd{};
+  return tpm_.emplace(plan_, *monitor_, state_).start(lock_.get(), cgroup_);
+}
+
+tl::expected<void, error> guard::open_ram(child_files& files) {
+  if (plan_.warm.ram.empty()) return {};
+  return ram_shield::open(plan_.warm.ram).map([&](ram_shield shield) {
+    files.ram = shield.ram();
+    files.shield = shield.socket();
+    shield_ = std::move(shield);
+  });
+}
+
+bool guard::start() {
+  auto input = make_input(name_of::typed);
+  auto output = make_channel();
+  auto errors = make_channel();
+  if (!input || !output || !errors) {
+    end_before_start(ended_by::start, system_error("pipe").message);
+    return false;
+  }
+  const auto taps = open_taps();  // before there are threads: each has rights of its own
+  if (!taps) {
+    end_before_start(ended_by::start, taps.error().message);
+    return false;
+  }
+  const auto directory = prepare_place();
+  if (!directory) {
+    end_before_start(ended_by::start, directory.error().message);
+    return false;
+  }
+  // The last look at the lease before anything can run; from here on the timer watches.
+  if (!lease_.is_valid()) {
+    end_before_start(ended_by::lease, "this node holds no lease");
+    return false;
+  }
+  (void)lease_.look();
+  console_->note("start of " + plan_.name + " (" + to_string(plan_.backend) + ")" +
+                 (plan_.arrives_as != 0 ? ", which comes from another node with its memory" : ""));
+  child_files files{input->read.get(),
+                    output->write.get(),
+                    is_qemu() ? errors->write.get() : output->write.get(),
+                    lock_.get(),
+                    monitor_ ? monitor_->remote.get() : -1,
+                    {},
+                    {}};
+  if (disks_)
+    for (const auto& lock : disks_->locks()) files.disk_locks.push_back(lock.get());
+  if (disks_)
+    for (auto& end : disks_->remote) {
+      end = duplicate(end.get());  // above those that the child gives a meaning
+      files.disks.push_back(end.get());
+    }
+  for (const auto& tap : *taps) files.taps.push_back(tap.get());
+  const auto child = start_tpm().and_then([&](const unique_fd& tpm) {
+    files.tpm = tpm.get();
+    return open_ram(files).and_then([&] { return start_child(plan_, *directory, files, cgroup_); });
+  });
+  if (!child) {
+    end_before_start(ended_by::start, child.error().message);
+    return false;
+  }
+  if (shield_) shield_->listen();
+  if (monitor_) monitor_->remote.reset();
+  if (disks_) disks_->remote.clear();
+  input_ = std::move(input->write);
+  output_ = std::move(output->read);
+  if (is_qemu()) error_out_ = std::move(errors->read);
+  for (const auto* fd : {&output_, &error_out_})
+    if (*fd) ::fcntl(fd->get(), F_SETFL, O_NONBLOCK);
+  state_.phase = guard_phase::running;
+  state_.pid = static_cast<std::uint64_t>(child->pid);
+  state_.pid_start = child->start_time;
+  state_.limits = child->limits;
+  publish(false);
+  return true;
+}
+
+void guard::turn() {
+  std::vector<pollfd> fds{{signals_.get(), POLLIN, 0},
+                          {lease_.fd(), POLLIN, 0},
+                          {listen_.get(), POLLIN, 0},
+                          {output_.get(), POLLIN, 0},  // -1 is skipped by poll
+                          {error_out_.get(), POLLIN, 0},
+                          {monitor_ ? monitor_->fd() : -1, POLLIN, 0},
+                          {disks_ && !frozen_ ? disks_->fd() : -1, POLLIN, 0},
+                          {memory_ ? memory_->fd() : -1, POLLIN, 0},
+                          {tpm_ ? tpm_->fd() : -1, POLLIN, 0},
+                          {shield_ ? shield_->fd() : -1, POLLIN, 0},
+                          {memory_taker_.get(), 0, 0}};
+  const std::size_t fixed = fds.size();
+  for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
+  if (::poll(fds.data(), fds.size(), wait_ms()) < 0) return;  // EINTR
+  // The lease first: a VM that floods its console must not delay its own end.
+  if (fds[1].revents != 0) follow_lease();
+  if (state_.stopping) on_stop_timer();
+  if (fds[0].revents != 0) on_signal();
+  if (fds[2].revents != 0) accept_control();
+  if (fds[3].revents != 0) drain(output_, *console_, 256 * limits::KiB);
+  if (fds[4].revents != 0) drain(error_out_, *errors_, 64 * limits::KiB);
+  if (fds[5].revents != 0) on_monitor();
+  if (fds[6].revents != 0 && !frozen_) on_disks();
+  if (fds[7].revents != 0) memory_->read();
+  if (fds[8].revents != 0) tpm_->read();
+  if (fds[9].revents != 0) shield_->answer(fds[9].revents);
+  if (fds[10].revents != 0) memory_taker_.reset();
+  for (std::size_t i = fixed; i < fds.size(); ++i)
+    if (fds[i].revents != 0) on_control(fds[i].fd);
+  if (fitter_ && !frozen_ && fitter_->tick(guest_ms())) publish(false);
+  if (memory_ && !frozen_ && !child_ended_) on_memory();
+  if (keeper_ && !frozen_ && !child_ended_) keep_memory();
+  if (tpm_ && !frozen_ && !child_ended_ && !killed_by_) keep_tpm();
+}
+
+/// The relay takes it that nothing is written once it has had the guest stand still.
+void guard::keep_tpm() {
+  const bool may_write = !state_.frozen && (!disks_ || disks_->lets_run()) &&
+                         !monitor_->holds(guard_monitor::cause::copies) &&
+                         (!memory_->holds_guest() || memory_->is_sending());
+  if (!tpm_->tick(guest_ms(), may_write)) return;
+  if (!state_.tpm_trouble.empty()) console_->note(state_.tpm_trouble);
+  publish(false);
+}
+
+void guard::on_monitor() {
+  const auto events = monitor_->read();
+  fitter_->hear(events);
+  memory_->hear(events);
+  move_->hear(events, guest_ms());
+  if (tpm_) tpm_->hear(events, guest_ms());
+  if (disks_) disks_->look_at(*monitor_);
+}
+
+/// Whoever has asked for it may be gone by its end.
+void guard::copy_memory(std::vector<unique_fd> files) {
+  if (!memory_ || files.size() != 1 || memory_->holds_guest() || is_halted() || state_.is_leaving ||
+      state_.kept.is == kept_memory::step::saving)
+    return;
+  memory_taker_ = duplicate(files.front().get());
+  if (!memory_taker_) return;
+  copies_memory_ = true;
+  memory_->send(std::move(files.front()), {.answers = false, .stops_first = true}, guest_ms());
+}
+
+void guard::on_memory() {
+  if (copies_memory_ && memory_->now() != memory_state::step::flowing) {
+    ::shutdown(memory_taker_.get(), SHUT_WR);
+    if (memory_->now() != memory_state::step::whole) memory_taker_.reset();
+    copies_memory_ = static_cast<bool>(memory_taker_);
+    if (!copies_memory_) memory_->go_on();
+  }
+  const bool has_news = memory_->tick(guest_ms());
+  if (!has_news && move_->is_idle()) return;
+  if (!killed_by_ && !move_->work(guest_ms()))
+    kill_vm(ended_by::command, "its memory is out of date");
+  state_.halted = is_halted();
+  if (encode(state_) + "\n" != published_) publish(false);
+}
+
+/// Said for as long as the guard may keep the guest from running, so that nobody takes it for
+/// paused by a person.
+bool guard::is_halted() const {
+  return state_.frozen || (disks_ && !disks_->lets_run()) || (memory_ && memory_->holds_guest());
+}
+
+void guard::follow_lease() {
+  if (child_ended_) return;
+  switch (lease_.look()) {
+    case lease_watch::step::runs:
+      return go_on();
+    case lease_watch::step::halts:
+      return halt();
+    case lease_watch::step::stands:
+      return freeze();
+    case lease_watch::step::over:
+      return kill_vm(ended_by::lease,
+                     "the node's lease expired, and the node is no longer a member");
+  }
+}
+
+/// Said before it is so, so that nobody takes the guest for paused by a person.
+void guard::halt() {
+  if (std::exchange(state_.frozen, true)) return;
+  state_.halted = true;
+  publish(false);
+  if (!monitor_) return;
+  // A frozen QEMU would keep its ports from the node on this host that takes the VM over. The
+  // daemon changes the list while the VM runs, and opens the ports again after a thaw. This comes
+  // first because `stop` can wait for the replicas of a disk.
+  if (plan_.has_user_links)
+    if (const auto plan = read_file(name_of::spec).and_then(decode_plan))
+      for (const auto& forward : plan->nat_ports)
+        monitor_->ask(human_command, hostfwd_remove(forward), -1, [](const auto&) {});
+  monitor_->hold(guard_monitor::cause::lease);
+}
+
+/// Others may run the VM by now. It is not lost with that: they may have had no use for it.
+void guard::freeze() {
+  if (frozen_ || killed_by_) return;
+  halt();
+  if (state_.stopping)
+    return kill_vm(ended_by::lease, "its host shut down, and the node's lease had expired");
+  frozen_ = true;
+  frozen_ms_ = now_ms();
+  if (!freezer_.freeze())
+    return kill_vm(ended_by::lease, "the node's lease expired, and the VM could not be frozen");
+  if (disks_) disks_->freeze(true);
+  state_.wish.clear();
+  publish(false);
+  console_->note("frozen: this host is cut off from the cluster");
+}
+
+/// Nobody else does that: a guest that a person has paused, or that waits for copies of its disk,
+/// still stands still.
+void guard::go_on() {
+  if (!state_.frozen || killed_by_) return;
+  state_.frozen = false;
+  state_.halted = is_halted();
+  if (std::exchange(frozen_, false)) {
+    stood_ms_ += now_ms() - frozen_ms_;
+    freezer_.thaw();
+    if (!is_qemu()) pause_process(state_.phase == guard_phase::paused);
+    if (disks_) disks_->freeze(false);
+    console_->note("resumed: this host has its lease again");
+  }
+  if (monitor_) monitor_->let_go(guard_monitor::cause::lease);
+  if (disks_) on_disks();
+  publish(false);
+  if (std::exchange(term_waits_, false)) ask_to_stop();
+}
+
+void guard::kill_vm(ended_by by, const std::string& reason) {
+  if (!killed_by_) {
+    killed_by_ = by;
+    state_.reason = reason;
+  }
+  // The child is not reaped yet, so its process group is certainly still its own.
+  ::kill(-static_cast<pid_t>(state_.pid), SIGKILL);
+  ::kill(static_cast<pid_t>(state_.pid), SIGKILL);
+  cgroup_.kill();
+}
+
+void guard::on_signal() {
+  signalfd_siginfo signal{};
+  while (::read(signals_.get(), &signal, sizeof signal) == sizeof signal) {
+    if (signal.ssi_signo != SIGCHLD) begin_stop(static_cast<int>(signal.ssi_signo));
+  }
+  // Left unreaped until its group is killed: as long as it is a zombie, pid and group are its own.
+  siginfo_t info{};
+  while (::waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
+    if (info.si_pid == static_cast<pid_t>(state_.pid)) {
+      ::kill(-info.si_pid, SIGKILL);
+      note_end(info);
+      return;
+    }
+    if (tpm_) tpm_->hear(info);
+    ::waitpid(info.si_pid, nullptr, 0);  // an orphan that was reparented to us
+    info = {};
+  }
+}
+
+/// A host that shuts down sends SIGTERM to all processes, the guard among them, and SIGKILL later.
+void guard::begin_stop(int signal) {
+  if (state_.stopping || killed_by_) return;
+  state_.stopping = true;
+  if (move_) move_->give_up("its host shuts down", guest_ms());
+  if (state_.is_arriving) {
+    stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
+    return kill_vm(ended_by::command, "its host shut down before it went on here");
+  }
+  if (frozen_) {
+    stop_deadline_ms_ = ask_again_ms_ = UINT64_MAX;
+    return kill_vm(ended_by::lease, "its host shut down while it was cut off from the cluster");
+  }
+  const std::uint64_t timeout_ms =
+      plan_.stop_timeout_ms != 0
+          ? plan_.stop_timeout_ms
+          : static_cast<std::uint64_t>(std::chrono::milliseconds(limits::vm_stop_timeout).count());
+  stop_deadline_ms_ = now_ms() + timeout_ms;
+  stop_cause_ = "its guard got signal " + std::to_string(signal) + ", as when the host shuts down";
+  state_.reason = "asked to stop, since " + stop_cause_;
+  console_->note(state_.reason + "; it has " + std::to_string(timeout_ms / 1000) + " s");
+  ask_to_stop();
+  publish(false);
+}
+
+/// A host that shuts down, and a service that is stopped with all that it has, signal a VM and its
+/// guard one after the other. What ended by that would not start again, as if it were done.
+void guard::await_signal() {
+  const std::uint64_t until = now_ms() + signal_grace_ms;
+  for (std::uint64_t now = now_ms(); !state_.stopping && now < until; now = now_ms()) {
+    pollfd signals{signals_.get(), POLLIN, 0};
+    if (::poll(&signals, 1, static_cast<int>(until - now)) == 1) on_signal();
+  }
+}
+
+void guard::ask_to_stop() {
+  if (state_.stopping && suspends_with_host()) {
+    ask_again_ms_ = now_ms() + signal_grace_ms;  // whether that has failed
+    return;
+  }
+  asked_ = true;
+  if (monitor_) {
+    monitor_->press_power_button();
+    // Pressed while the guest boots, it is not heard.
+    ask_again_ms_ = now_ms() + static_cast<std::uint64_t>(
+                                   std::chrono::milliseconds(limits::vm_press_every).count());
+    return;
+  }
+  term_waits_ = frozen_;
+  if (frozen_) return;
+  const auto group = -static_cast<pid_t>(state_.pid);
+  ::kill(group, SIGTERM);
+  ::kill(group, SIGCONT);  // a paused process would never see it
+  ask_again_ms_ = UINT64_MAX;
+}
+
+/// Whether the guest is left with its memory in the file, instead of being shut down.
+bool guard::suspends_with_host() {
+  using step = kept_memory::step;
+  if (!keeper_ || asked_) return false;
+  if (keeper_->may_be_ended())
+    kill_vm(ended_by::command,
+            (plan_.resumes ? "it stays suspended, since " : "not started, since ") + stop_cause_);
+  const auto& kept = state_.kept;
+  if (kept.is == step::loading || kept.is == step::saving || kept.is == step::saved) return true;
+  if (kept.is == step::not_saved && kept.order == 0) return false;
+  // The supervisor writes there what `vm set` has said since the start.
+  const auto plan = read_file(name_of::spec).and_then(decode_plan);
+  if (!(plan ? *plan : plan_).suspends_with_host) return false;
+  keeper_->save(0, guest_ms());
+  return true;
+}
+
+void guard::keep_memory() {
+  using step = kept_memory::step;
+  const auto was = state_.kept.is;
+  if (!keeper_->tick(guest_ms(), !state_.frozen && (!disks_ || disks_->lets_run()))) return;
+  const auto& kept = state_.kept;
+  if (kept.is == step::saved) kill_vm(ended_by::command, "suspended: its memory is saved");
+  if (kept.is == step::not_loaded) kill_vm(ended_by::command, "not resumed: " + kept.why);
+  if (kept.is != was && kept.is == step::not_saved) console_->note("not suspended: " + kept.why);
+  if (kept.is != was && kept.is == step::resumed) console_->note("resumed with its saved memory");
+  if (kept.is != was && kept.is == step::warm) console_->note("began with a snapshot's memory");
+  on_memory();
+  publish(false);
+}
+
+void guard::on_stop_timer() {
+  if (now_ms() >= stop_deadline_ms_) {
+    stop_deadline_ms_ = UINT64_MAX;
+    kill_vm(ended_by::command, "did not stop in time and was killed; " + stop_cause_);
+  } else if (now_ms() >= ask_again_ms_) {
+    ask_to_stop();
+  }
+}
+
+int guard::wait_ms() const {
+  const auto of_guest = fitter_ && !frozen_ ? fitter_->deadline() : std::nullopt;
+  auto next = of_guest ? *of_guest + stood_ms_ : UINT64_MAX;
+  if (memory_ && !frozen_ && !killed_by_)
+    for (const auto due : {memory_->deadline(), move_->deadline(), keeper_->deadline(),
+                           tpm_ ? tpm_->deadline() : std::nullopt})
+      if (due) next = std::min(next, *due + stood_ms_);
+  if (state_.stopping) next = std::min({next, stop_deadline_ms_, ask_again_ms_});
+  if (next == UINT64_MAX) return -1;
+  const std::uint64_t now = now_ms();
+  return next <= now ? 0 : static_cast<int>(std::min<std::uint64_t>(next - now, 60'000));
+}
+
+void guard::note_end(const siginfo_t& info) {
+  child_ended_ = true;
+  if (info.si_code == CLD_EXITED)
+    state_.exit_code = info.si_status;
+  else
+    state_.signal = info.si_status;
+  state_.by = killed_by_.value_or(asked_ ? ended_by::command : ended_by::itself);
+}
+
+void guard::describe_end() {
+  if (monitor_) {
+    monitor_->forget_questions();
+    (void)monitor_->read();
+    state_.shutdown = monitor_->shutdown();
+    if (tpm_ && !tpm_->shutdown().empty()) state_.shutdown = tpm_->shutdown();
+  }
+  std::string console;
+  for (const auto& line : read_own_lines(name_of::console, last_lines)) console += line + "\n";
+  const ending e{.exit_code = state_.exit_code,
+                 .signal = state_.signal,
+                 .qemu = is_qemu(),
+                 .shutdown = state_.shutdown,
+                 .console = console,
+                 .memory_bytes = plan_.memory_bytes,
+                 .out_of_memory = cgroup_.out_of_memory()};
+  state_.finished = state_.by == ended_by::itself && in_good_order(e);
+  if (state_.stopping && !killed_by_) state_.reason = "stopped, since " + stop_cause_;
+  // Without its TPM, QEMU exits at the guest's next reset.
+  if (state_.reason.empty() && state_.exit_code > 0 && tpm_) state_.reason = tpm_->death();
+  if (state_.reason.empty()) state_.reason = describe(e);
+}
+
+void guard::conclude() {
+  cgroup_.kill();
+  // A QEMU that has a monitor does not hear signals.
+  if (state_.by == ended_by::itself && !monitor_) await_signal();
+  ::waitpid(static_cast<pid_t>(state_.pid), nullptr, 0);
+  if (!kill_all_children(orphan_deadline_ms))
+    complain("some processes of the VM could not be killed");
+  drain(output_, *console_, 64 * limits::MiB);
+  drain(error_out_, *errors_, limits::MiB);
+  if (keeper_) keeper_->qemu_ended();
+  close_disks();
+  describe_end();
+  tpm_.reset();
+  console_->note("end: " + state_.reason);
+  cgroup_ = vm_cgroup{};
+  state_.frozen = state_.halted = false;
+  state_.phase = guard_phase::exited;
+}
+
+void guard::drain(unique_fd& pipe, console_writer& out, std::size_t max_bytes) {
+  std::array<char, 16384> block{};
+  while (pipe && max_bytes > 0) {
+    const ssize_t n = ::read(pipe.get(), block.data(), block.size());
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0) return;  // EAGAIN: nothing more for now
+    if (n == 0) {
+      pipe.reset();
+      return;
+    }
+    const std::string_view got{block.data(), static_cast<std::size_t>(n)};
+    out.append(got);
+    if (&pipe == &output_) look_for_ready(got);
+    max_bytes -= std::min(max_bytes, static_cast<std::size_t>(n));
+  }
+}
+
+void guard::look_for_ready(std::string_view console) {
+  if (const auto trouble = plan_.uefi ? uefi_.hear(console) : boot_trouble::none;
+      std::exchange(state_.trouble, trouble) != trouble)
+    publish(false);
+  if (state_.ready || plan_.ready_text.empty()) return;
+  recent_ += console;
+  if (recent_.find(plan_.ready_text) != std::string::npos) {
+    state_.ready = true;
+    recent_ = {};
+    publish(false);
+  } else if (recent_.size() >= plan_.ready_text.size()) {
+    recent_.erase(0, recent_.size() - plan_.ready_text.size() + 1);
+  }
+}
+
+int guard_main(int argc, char** argv) {
+  const bool use_lease = !(argc == 2 && std::strcmp(argv[1], "--no-lease") == 0);
+  if (argc < 1 || argc > 2 || (argc == 2 && use_lease)) {
+    complain("usage: blixard guard DIR [--no-lease]  (started by a node, not by hand)");
+    return static_cast<int>(exit_code::usage);
+  }
+  if (::chdir(argv[0]) != 0) {
+    complain(system_error(argv[0]).message);
+    return EXIT_FAILURE;
+  }
+  const auto text = read_file(name_of::spec);
+  if (!text) {
+    complain(text.error().message);
+    return EXIT_FAILURE;
+  }
+  auto plan = decode_plan(*text);
+  if (!plan) {
+    complain(plan.error().message);
+    return EXIT_FAILURE;
+  }
+  ::syscall(SYS_close_range, lock_fd + 1 + inherited_locks(*plan), ~0U, 0);
+  return guard{std::move(*plan), use_lease}.run();
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,158 @@
+// What the supervisor says to a guard, and hears of it (guard_impl.hpp).
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/guard/process/guard_impl.hpp"
+#include "runtime/guard/shared/disk_replicas.hpp"
+#include "runtime/guard/shared/files.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr std::size_t controls_max = 8;
+constexpr std::size_t command_max_bytes = 16 * limits::KiB;  // what was decided about copies
+constexpr std::uint64_t disks_close_ms = 5000;               // for that to be decided
+
+}  // namespace
+
+void guard::accept_control() {
+  unique_fd fd{::accept4(listen_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK)};
+  // A host without descriptors: who waits goes on waiting, and the loop must not turn for it.
+  if (!fd && (errno == ENFILE || errno == EMFILE)) ::poll(nullptr, 0, 100);
+  if (!fd || controls_.size() >= controls_max) return;
+  const std::string line = encode(state_) + "\n";
+  ::send(fd.get(), line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+  const int key = fd.get();
+  controls_.emplace(key, control{std::move(fd), {}, {}});
+}
+
+void guard::on_control(int fd) {
+  const auto found = controls_.find(fd);
+  if (found == controls_.end()) return;
+  std::array<char, 256> block{};
+  auto& [socket, input, files] = found->second;
+  const ssize_t n = receive_with_files(fd, block, files);
+  if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
+  if (n > 0) input.append(block.data(), static_cast<std::size_t>(n));
+  for (auto end = input.find('\n'); end != std::string::npos; end = input.find('\n')) {
+    obey(std::string_view{input}.substr(0, end), files);
+    input.erase(0, end + 1);
+  }
+  if (n <= 0 || input.size() > command_max_bytes) controls_.erase(found);
+}
+
+void guard::decide(std::string_view json) {
+  const auto decision = decode_decision(json);
+  if (!decision) return complain("decide: " + decision.error().message);
+  if (disks_) disks_->decide(*decision);
+  if (move_) move_->decide(decision->vm, guest_ms());
+}
+
+void guard::on_disks() {
+  const auto before = encode(state_);
+  const bool was_halted = state_.halted;
+  disks_->hear(state_);
+  if (move_ && !child_ended_) move_->show();
+  state_.halted = is_halted();
+  const bool goes_on = was_halted && !state_.halted;
+  if (goes_on) disks_->command(*monitor_);
+  if (encode(state_) != before) publish(false);
+  if (!goes_on) disks_->command(*monitor_);
+  if (disks_->lets_run()) fitter_->go_on();
+}
+
+/// Nothing of the VM lives any more. That all copies have all of its disk is the cluster's to
+/// decide, by way of a supervisor; where there is none, the next start compares them.
+void guard::close_disks() {
+  if (!disks_) return;
+  if (frozen_ || !disks_->has_locks()) return disks_.reset();  // by now others decide
+  disks_->qemu_ended();
+  const std::uint64_t until =
+      now_ms() + disks_close_ms + std::uint64_t{plan_.copied.lag_seconds} * 1'000;
+  for (std::uint64_t now = now_ms(); !disks_->finished() && now < until; now = now_ms()) {
+    std::vector<pollfd> fds{{disks_->fd(), POLLIN, 0}, {listen_.get(), POLLIN, 0}};
+    const std::size_t fixed = fds.size();
+    for (const auto& [fd, unused] : controls_) fds.push_back({fd, POLLIN, 0});
+    if (::poll(fds.data(), fds.size(), static_cast<int>(until - now)) < 0) continue;  // EINTR
+    if (fds[0].revents != 0) on_disks();
+    if (fds[1].revents != 0) accept_control();
+    for (std::size_t i = fixed; i < fds.size(); ++i)
+      if (fds[i].revents != 0) on_control(fds[i].fd);
+  }
+  disks_.reset();
+  state_.halted = false;
+  state_.wish.clear();
+}
+
+/// One that is frozen does so when it goes on.
+void guard::pause_process(bool pause) {
+  const auto group = -static_cast<pid_t>(state_.pid);
+  if (!frozen_ && ::kill(group, pause ? SIGSTOP : SIGCONT) != 0) return;
+  state_.phase = pause ? guard_phase::paused : guard_phase::running;
+  publish(false);
+}
+
+void guard::obey(std::string_view command, std::vector<unique_fd>& files) {
+  constexpr std::string_view decided = "decide ";
+  constexpr std::string_view fit = "disks ";
+  constexpr std::string_view unplug = "unplug ";
+  constexpr std::string_view suspend = "suspend ";
+  if (command.starts_with(decided)) {
+    decide(command.substr(decided.size()));
+  } else if (child_ended_) {
+    return;  // its pid may be another process's by now
+  } else if (command.starts_with(fit)) {
+    auto fitted = fitter_ ? fitter_->fit(command.substr(fit.size()), std::exchange(files, {}))
+                          : tl::unexpected(make_error(errc::unsupported, "there is no QEMU"));
+    if (!fitted) complain(fitted.error().message);
+  } else if (command.starts_with(unplug)) {
+    if (fitter_) fitter_->unplug(command.substr(unplug.size()), guest_ms());
+  } else if (command.starts_with(suspend)) {
+    if (keeper_)
+      keeper_->save(parse_unsigned(command.substr(suspend.size())).value_or(0), guest_ms());
+  } else if (command == "unsuspend") {
+    if (keeper_) keeper_->cancel();
+  } else if (command == "copy-memory") {
+    copy_memory(std::exchange(files, {}));
+  } else if (command == "close") {
+    if (disks_) disks_->close();
+  } else if (command == "kill") {
+    kill_vm(ended_by::command, state_.is_leaving ? "it has left this node" : "");
+  } else if (command == "term") {
+    ask_to_stop();
+  } else if (command == "stop" || command == "cont") {
+    const bool pause = command == "stop";
+    // By one monitor, so that nobody lets the guest run while something else holds it.
+    if (monitor_)
+      pause ? monitor_->hold(guard_monitor::cause::person)
+            : monitor_->let_go(guard_monitor::cause::person);
+    else
+      pause_process(pause);
+  } else if (!move_ || !move_->obey(command, files, guest_ms())) {
+    complain("unknown command");
+  }
+}
+
+void guard::publish(bool durable) {
+  const std::string& text = published_ = encode(state_) + "\n";
+  if (auto written = write_file(name_of::state, text, durable); !written) {
+    complain(written.error().message);
+    // How the VM ended must not be lost with a full disk: it would be started again.
+    if (auto instead = overwrite_file(name_of::state, text, false); !instead)
+      complain(instead.error().message);
+  }
+  for (const auto& [fd, unused] : controls_)
+    ::send(fd, text.data(), text.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+}  // namespace blixard::vm

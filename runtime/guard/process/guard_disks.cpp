@@ -1,0 +1,137 @@
+#include "runtime/guard/process/guard_disks.hpp"
+
+#include <sys/file.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <string>
+#include <utility>
+
+#include "runtime/disks/io/nbd.hpp"
+#include "runtime/guard/shared/disk_replicas.hpp"
+
+namespace blixard::vm {
+namespace {
+
+/// What a person should know of the disks here, and of copies that are not as good.
+std::string describe_news(const disks::relay_thread::news& news) {
+  std::string out = news.unreadable;
+  for (const auto& c : news.copies) {
+    if (c.why.empty()) continue;
+    out += (out.empty() ? "" : "; ") + std::string{"the copy of its disk on node "} +
+           to_string(c.node) + ": " + c.why;
+  }
+  return out;
+}
+
+}  // namespace
+
+tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copied_disks& plan,
+                                                                     std::vector<unique_fd> locks) {
+  std::vector<disk> all;
+  std::vector<unique_fd> remote;
+  locks.resize(plan.folders.size());
+  for (std::size_t i = 0; i < plan.folders.size(); ++i) {
+    auto pair = disks::make_nbd_pair();
+    if (!pair) return tl::unexpected(pair.error());
+    const auto& folder = plan.folders[i];
+    all.push_back({folder, std::move(pair->first), std::move(locks[i]),
+                   std::ranges::find(plan.unstamped, folder) != plan.unstamped.end()});
+    remote.push_back(std::move(pair->second));
+  }
+  auto out = start(plan, std::move(all));
+  if (out) (*out)->remote = std::move(remote);
+  return out;
+}
+
+tl::expected<std::unique_ptr<guard_disks>, error> guard_disks::start(const copied_disks& how,
+                                                                     std::vector<disk> disks) {
+  auto out = std::make_unique<guard_disks>();
+  disks::relay_thread::settings s;
+  for (auto& d : disks) {
+    out->folders_.push_back(d.folder);
+    out->locks_.push_back(std::move(d.lock));
+    s.disks.push_back({std::move(d.folder), std::move(d.socket), d.unstamped});
+  }
+  s.closed = !out->has_locks();
+  s.self = node_id{how.node};
+  s.cluster = cluster_id{how.cluster};
+  s.tls = how.tls;
+  s.owner = how.owner;
+  s.lag_ms = std::uint64_t{how.lag_seconds} * 1'000;
+  auto relay = disks::relay_thread::start(std::move(s));
+  if (!relay) return tl::unexpected(relay.error());
+  out->relay_ = std::move(*relay);
+  return out;
+}
+
+int guard_disks::lock_of(const std::string& folder) const noexcept {
+  const auto known = std::ranges::find(folders_, folder);
+  return known == folders_.end() ? -1
+                                 : locks_[static_cast<std::size_t>(known - folders_.begin())].get();
+}
+
+void guard_disks::reopen(std::vector<disk> disks) {
+  std::vector<disks::relay_thread::disk> all;
+  std::vector<std::string> folders;
+  std::vector<unique_fd> locks;
+  for (auto& d : disks) {
+    const auto known = std::ranges::find(folders_, d.folder);
+    if (known != folders_.end() && !d.lock)
+      d.lock = std::move(locks_[static_cast<std::size_t>(known - folders_.begin())]);
+    folders.push_back(d.folder);
+    locks.push_back(std::move(d.lock));
+    all.push_back({std::move(d.folder), std::move(d.socket), d.unstamped});
+  }
+  // QEMU inherited descriptors of its first locks: they hold until somebody lets go of them by
+  // word.
+  for (const auto& lock : locks_)
+    if (lock) ::flock(lock.get(), LOCK_UN);
+  folders_ = std::move(folders);
+  locks_ = std::move(locks);
+  relay_->reopen(std::move(all));
+}
+
+void guard_disks::release_locks() {
+  for (auto& lock : locks_) ::flock(std::exchange(lock, {}).get(), LOCK_UN);
+}
+
+void guard_disks::open_again(std::vector<unique_fd> locks) {
+  locks.resize(folders_.size());
+  std::vector<disk> all;
+  all.reserve(locks.size());
+  for (std::size_t i = 0; i < locks.size(); ++i)
+    all.push_back({folders_[i], {}, std::move(locks[i])});
+  reopen(std::move(all));
+  relay_->decide(decided_);
+}
+
+void guard_disks::hear(guard_state& state) {
+  const auto news = relay_->take_news();
+  should_ = news.should;
+  standstill_ = news.standstill;
+  finished_ = news.finished;
+  closed_ = news.closed;
+  state.halted = should_ != guest::runs;
+  state.closed = closed_;
+  state.wish = news.wish ? encode(*news.wish) : std::string{};
+  state.copies = describe_news(news);
+  for (const auto& note : news.notes) std::fprintf(stderr, "guard: %s\n", note.c_str());
+}
+
+void guard_disks::command(guard_monitor& qemu) {
+  if (should_ == guest::stands_still && standstill_ != told_standstill_) {
+    told_standstill_ = standstill_;
+    qemu.hold(guard_monitor::cause::copies);
+  } else if (should_ == guest::runs && told_ != guest::runs) {
+    qemu.let_go(guard_monitor::cause::copies);
+  }
+  told_ = should_;
+  look_at(qemu);
+}
+
+void guard_disks::look_at(guard_monitor& qemu) {
+  if (qemu.take_stood_still()) relay_->stood_still(told_standstill_);
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,227 @@
+#include "runtime/guard/process/guard_tpm.hpp"
+
+#include <fcntl.h>
+#include <sys/inotify.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/exit_reason.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr const char* tpm_folder = "tpm";
+constexpr const char* tpm_state_file = "tpm/tpm2-00.permall";
+constexpr const char* tpm_slot_file = "tpm/slot";  // what QEMU is to write
+
+void remove_tpm_folder() {
+  std::error_code ignored;
+  std::filesystem::remove_all(tpm_folder, ignored);
+}
+
+/// QMP has no command that writes. This one is done, and durable (-f), before QEMU takes the next:
+/// so a guest that is told to stand still afterwards has nothing under way.
+std::string command_to_write(const tpm_write& what) {
+  return std::string{R"({"command-line": "qemu-io firmware \"write -q -f -s )"} + tpm_slot_file +
+         " " + std::to_string(tpm_area_at + what.at) + " " + std::to_string(what.bytes.size()) +
+         R"(\""})";
+}
+
+/// Of the JSON text with which that is answered; empty: it says nothing.
+std::string first_line_of_answer(const std::string& answer) {
+  const auto text = json_text(R"({"text":)" + answer + "}", "text");
+  return text.substr(0, text.find_first_of("\r\n"));
+}
+
+}  // namespace
+
+tl::expected<std::string, error> tpm_to_start_with(kept_tpm kept, const launch_plan& plan) {
+  if (plan.tpm.is_new) return std::string{};
+  const bool is_damaged = kept.is == kept_tpm::kind::damaged;
+  if (kept.is == kept_tpm::kind::whole || (!is_damaged && !plan.tpm.was_kept))
+    return std::move(kept.state);
+  return tl::unexpected(make_error(
+      errc::invalid_state,
+      std::string{"the state of its TPM is "} + (is_damaged ? "damaged" : "missing") +
+          "; restore a snapshot or a backup, or stop it and give it a TPM without the keys of "
+          "this one (`vm set NAME --new-tpm`)"));
+}
+
+guard_tpm::~guard_tpm() { remove_tpm_folder(); }
+
+// ------------------------------------------------------------------ swtpm
+
+tl::expected<std::string, error> guard_tpm::read_area() const {
+  std::string area(tpm_area_bytes, '\0');
+  const auto n = ::pread(disk_.get(), area.data(), area.size(), static_cast<off_t>(tpm_area_at));
+  if (n == static_cast<ssize_t>(area.size())) return area;
+  return tl::unexpected(
+      system_error("cannot read the state of its TPM in " + plan_.tpm.disk, n < 0 ? errno : EIO));
+}
+
+tl::expected<void, error> guard_tpm::lay_out_state() {
+  remove_tpm_folder();
+  disk_ = unique_fd{::open(plan_.tpm.disk.c_str(), O_RDONLY | O_CLOEXEC)};
+  // A QEMU that was killed may have left the newer slot in the host's cache alone.
+  if (!disk_ || ::fdatasync(disk_.get()) != 0)
+    return tl::unexpected(system_error("cannot read the state of its TPM in " + plan_.tpm.disk));
+  if (auto made = make_folder(tpm_folder); !made || plan_.incoming) return made;
+  const auto state = read_area().and_then(
+      [this](const std::string& area) { return tpm_to_start_with(read_tpm(area), plan_); });
+  if (!state) return tl::unexpected(state.error());
+  if (state->empty()) return {};
+  is_due_ = true;  // one slot may be behind
+  return write_file(tpm_state_file, *state, false);
+}
+
+tl::expected<unique_fd, error> guard_tpm::start(int lock, const vm_cgroup& group) {
+  if (auto laid = lay_out_state(); !laid) return tl::unexpected(laid.error());
+  changes_ = unique_fd{::inotify_init1(IN_CLOEXEC | IN_NONBLOCK)};
+  if (!changes_ || ::inotify_add_watch(changes_.get(), tpm_folder, IN_MOVED_TO) < 0)
+    return tl::unexpected(
+        system_error("cannot watch the state of its TPM (see sysctl fs.inotify)"));
+  std::array<int, 2> ends{};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
+    return tl::unexpected(system_error("cannot make a socket for its TPM"));
+  unique_fd of_qemu{ends[0]};
+  const unique_fd of_swtpm{ends[1]};
+  // Read when it has died. What does not fit until then is dropped.
+  if (::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK) != 0)
+    return tl::unexpected(system_error("cannot make a pipe for its TPM"));
+  said_ = unique_fd{ends[0]};
+  const unique_fd says{ends[1]};
+  launch_plan swtpm;
+  swtpm.argv = {plan_.tpm.program, "socket",
+                "--tpm2",          "--terminate",
+                "--ctrl",          "type=unixio,clientfd=" + std::to_string(guard_monitor_fd),
+                "--tpmstate",      std::string{"dir="} + tpm_folder + ",mode=0600"};
+  swtpm.env = plan_.env;
+  // In the place of a monitor: like QEMU it then outlasts the signals of a host that shuts down.
+  const child_files files{.input = STDIN_FILENO,
+                          .output = says.get(),
+                          .errors = says.get(),
+                          .lock = lock,
+                          .monitor = of_swtpm.get()};
+  const auto child = start_child(swtpm, ".", files, group);
+  if (!child) return tl::unexpected(child.error());
+  pid_ = child->pid;
+  return of_qemu;
+}
+
+/// With its QEMU it ends with code 0.
+void guard_tpm::hear(const siginfo_t& child) {
+  if (child.si_pid != pid_) return;
+  pid_ = 0;
+  const bool has_exited = child.si_code == CLD_EXITED;
+  if (has_exited && child.si_status == 0) return;
+  death_ = "its TPM has failed: swtpm " + std::string{has_exited ? "" : "was "} +
+           describe(ending{.exit_code = has_exited ? child.si_status : -1,
+                           .signal = has_exited ? 0 : child.si_status});
+  std::array<char, 4096> block{};
+  const auto n = ::read(said_.get(), block.data(), block.size());
+  if (n <= 0) return;
+  const program_result said{.output = {block.data(), static_cast<std::size_t>(n)}};
+  death_ += " (" + said.last_line() + ")";
+}
+
+// ------------------------------------------------------------------ its state
+
+/// Whichever file it was: the state is compared anyway.
+void guard_tpm::read() {
+  std::array<char, 4096> events{};
+  if (::read(changes_.get(), events.data(), events.size()) > 0) is_due_ = true;
+}
+
+void guard_tpm::hear(const std::vector<qmp_message>& events, std::uint64_t now_ms) {
+  for (const auto& event : events) {
+    // A QEMU that is to wait at a shutdown does so at a panic, too.
+    const bool has_panicked =
+        event.name == "GUEST_PANICKED" && json_text(event.text, "action") == "pause";
+    if (!shutdown_.empty() || !(has_panicked || event.name == "SHUTDOWN")) continue;
+    shutdown_ = has_panicked ? "guest-panic" : json_text(event.text, "reason");
+    quit_ms_ = now_ms + last_change_ms;
+    is_due_ = true;
+  }
+}
+
+tl::expected<void, error> guard_tpm::write_next() {
+  const auto state = read_file(tpm_state_file, tpm_state_max_bytes + 1);
+  if (!state && state.error().code == errc::not_found) {  // swtpm has made none yet
+    is_due_ = false;
+    return {};
+  }
+  if (!state) return tl::unexpected(state.error());
+  if (state->empty() || state->size() > tpm_state_max_bytes)
+    return tl::unexpected(make_error(errc::too_large, "it is empty, or larger than 512 KiB"));
+  const auto area = read_area();
+  if (!area) return tl::unexpected(area.error());
+  auto next = next_tpm_write(*area, *state);
+  if (!next) {
+    is_due_ = false;
+    is_kept_ = true;
+    failures_ = 0;
+    return {};
+  }
+  // In place: a renamed file would be a change.
+  const unique_fd slot{::open(tpm_slot_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  const auto& bytes = next->bytes;
+  if (!slot || ::write(slot.get(), bytes.data(), bytes.size()) != std::ssize(bytes))
+    return tl::unexpected(system_error(std::string{"cannot write "} + tpm_slot_file));
+  is_writing_ = true;
+  const auto command = command_to_write(*next);
+  qemu_.ask("human-monitor-command", command, -1,
+            [this, what = std::move(*next)](const auto& answer) {
+              written(what, answer ? first_line_of_answer(*answer) : answer.error().message);
+            });
+  return {};
+}
+
+/// Its answer does not tell of every failure, so the file is asked.
+void guard_tpm::written(const tpm_write& what, const std::string& said) {
+  is_writing_ = false;
+  const auto area = read_area();
+  if (!area) return failed(area.error().message);
+  if (area->compare(what.at, what.bytes.size(), what.bytes) != 0)
+    failed("QEMU has not written it" + (said.empty() ? "" : ": " + said));
+}
+
+void guard_tpm::failed(const std::string& why) {
+  ++failures_;
+  failure_ = why;
+  again_ms_ = now_ms_ + retry_ms;
+}
+
+bool guard_tpm::tick(std::uint64_t now_ms, bool may_write) {
+  now_ms_ = now_ms;
+  may_write_ = may_write;
+  if (is_due_ && may_write && !is_writing_ && now_ms >= again_ms_)
+    if (const auto begun = write_next(); !begun) failed(begun.error().message);
+  if (quit_ms_ && (!is_due_ || now_ms >= *quit_ms_)) {
+    quit_ms_.reset();
+    qemu_.ask("quit", {}, -1, [](const auto&) {});
+  }
+  // One failure is no news: a memory that has just gone takes the disks with it.
+  const auto trouble = !death_.empty() ? death_ + "; it has one again when it is restarted"
+                       : failures_ > 1 ? "the last change of its TPM is not kept: " + failure_
+                                       : std::string{};
+  const bool is_news = state_.tpm_kept != is_kept_ || state_.tpm_trouble != trouble;
+  state_.tpm_kept = is_kept_;
+  state_.tpm_trouble = trouble;
+  return is_news;
+}
+
+std::optional<std::uint64_t> guard_tpm::deadline() const {
+  if (!is_due_ || !may_write_ || is_writing_) return quit_ms_;
+  return std::min(again_ms_, quit_ms_.value_or(again_ms_));
+}
+
+}  // namespace blixard::vm

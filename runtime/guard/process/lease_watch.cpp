@@ -1,0 +1,57 @@
+#include "runtime/guard/process/lease_watch.hpp"
+
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "runtime/guard/shared/record.hpp"
+
+namespace blixard::vm {
+
+lease_watch::lease_watch(std::optional<std::string> path)
+    : path_(std::move(path)),
+      timer_(::timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)) {}
+
+std::uint64_t lease_watch::ends_ns() {
+  if (!page_)
+    if (auto page = lease_page::open_readonly(*path_)) page_.emplace(std::move(*page));
+  return page_ ? page_->current().deadline_ns : 0;
+}
+
+bool lease_watch::is_valid() { return !path_ || boottime_ns() < ends_ns(); }
+
+lease_watch::step lease_watch::look() {
+  std::uint64_t expirations = 0;
+  [[maybe_unused]] const auto n = ::read(timer_.get(), &expirations, sizeof expirations);
+  if (!path_) return step::runs;
+  const auto now = boottime_ns();
+  const auto end = ends_ns();
+  if (now + halt_before_ns < end) {
+    wake_at(end - halt_before_ns);
+    return step::runs;
+  }
+  if (now < end) {
+    wake_at(end);
+    return step::halts;
+  }
+  if (is_over()) return step::over;
+  page_.reset();  // a node that joins again makes another one
+  wake_at(now + look_every_ns);
+  return step::stands;
+}
+
+/// The node has left the cluster, or somebody has deleted the VM's files.
+bool lease_watch::is_over() const {
+  return (page_ && page_->is_abandoned()) || ::access(name_of::spec, F_OK) != 0;
+}
+
+void lease_watch::wake_at(std::uint64_t boottime_ns) {
+  constexpr std::uint64_t ns_per_s = 1'000'000'000;
+  itimerspec when{};
+  when.it_value.tv_sec = static_cast<time_t>(boottime_ns / ns_per_s);
+  when.it_value.tv_nsec = static_cast<long>(std::max<std::uint64_t>(boottime_ns % ns_per_s, 1));
+  ::timerfd_settime(timer_.get(), TFD_TIMER_ABSTIME, &when, nullptr);
+}
+
+}  // namespace blixard::vm

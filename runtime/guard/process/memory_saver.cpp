@@ -1,0 +1,260 @@
+#include "runtime/guard/process/memory_saver.hpp"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+namespace {
+
+/// Whether a QEMU that is `now` may be given that memory. A q35 has its version in its name, and
+/// is the same machine in a later QEMU.
+tl::expected<void, error> check_fit(const memory_header& saved, const memory_header& now) {
+  if (saved.machine.machine.empty() && saved.qemu != now.qemu)
+    return tl::unexpected(make_error(
+        errc::conflict,
+        "QEMU " + saved.qemu + " has saved it, and a microvm cannot go on in QEMU " + now.qemu));
+  return check_same_processor(saved.machine, now.machine).and_then([&] {
+    return check_disks(saved);
+  });
+}
+
+/// The file of a CD may be fetched anew, and is still the same. QEMU names its nodes itself, as it
+/// does those of backing files.
+bool is_cd(const std::string& node, const nlohmann::json& all) {
+  const auto is_backed_by_it = [&](const nlohmann::json& other) {
+    return json_text(other.dump(), "backing_file") == json_text(node, "file");
+  };
+  return json_text(node, "node-name").starts_with('#') &&
+         std::none_of(all.begin(), all.end(), is_backed_by_it);
+}
+
+}  // namespace
+
+std::vector<std::string> disk_files_in(const std::string& nodes) {
+  std::vector<std::string> out;
+  const auto all = nlohmann::json::parse(nodes, nullptr, false);
+  for (const auto& node : all) {
+    const auto text = node.dump();
+    // The guest's firmware is in its memory: the host may have a newer one by then.
+    if (json_text(text, "node-name") == "uefi-code") continue;
+    if (json_text(text, "drv") == "file" && json_text(text, "node-name") != "seed-file" &&
+        !is_cd(text, all))
+      out.push_back(json_text(text, "file"));
+  }
+  return out;
+}
+
+memory_keeper::memory_keeper(guard_monitor& qemu, memory_stream& stream, guard_state& state,
+                             bool resumes, std::string warm)
+    : qemu_(qemu), stream_(stream), state_(state), kept_(state.kept), warm_(std::move(warm)) {
+  if (!resumes && warm_.empty()) return;
+  kept_.is = step::loading;
+  stage_ = stage::waits;
+}
+
+void memory_keeper::set(step is, std::string why) {
+  kept_.is = is;
+  kept_.why = std::move(why);
+  changed_ = true;
+}
+
+void memory_keeper::save(std::uint64_t order, std::uint64_t now_ms) {
+  if (kept_.is == step::loading || kept_.is == step::not_loaded) return;
+  kept_.order = order;
+  changed_ = true;
+  if (saves() || kept_.is == step::saved) return;
+  set(step::saving);
+  kept_.bytes = 0;
+  bytes_ = 0;
+  cancelled_ = false;
+  stage_ = stage::waits;
+  since_ms_ = now_ms_ = now_ms;
+}
+
+void memory_keeper::cancel() {
+  if (!saves() || stage_ == stage::commits) return;
+  cancelled_ = true;
+  if (stage_ == stage::waits) fail({});
+  if (stage_ == stage::streams) stream_.cancel("it was told to go on");
+}
+
+bool memory_keeper::may_be_ended() const noexcept {
+  return kept_.is == step::loading && stage_ != stage::commits;
+}
+
+void memory_keeper::fail(const std::string& why) {
+  const bool has_sent = std::exchange(stage_, stage::idle) >= stage::streams;
+  socket_.reset();
+  if (!saves()) return set(step::not_loaded, why);
+  if (writer_)
+    freeing_ =
+        std::async(std::launch::async, [gone = std::move(writer_)]() mutable { gone.reset(); });
+  if (has_sent) stream_.go_on();  // where it has failed, the guest does so by itself
+  cancelled_ ? set(step::none) : set(step::not_saved, why);
+}
+
+// ------------------------------------------------------------------ before the stream
+
+void memory_keeper::ask_qemu() {
+  // The supervisor writes there what the machine has become since its start.
+  const auto plan = read_file(name_of::spec).and_then(decode_plan);
+  if (!plan) return fail(plan.error().message);
+  stage_ = stage::asks;
+  header_ = {};
+  header_.placed = plan->placed;
+  disk_files_.clear();
+  // Answers come in order, and if one does not, neither do those behind it.
+  qemu_.ask("query-version", {}, -1, [this](const auto& answer) {
+    if (answer) header_.qemu = qemu_version_in(*answer);
+  });
+  qemu_.ask("query-named-block-nodes", {}, -1, [this](const auto& answer) {
+    if (answer) disk_files_ = disk_files_in(*answer);
+  });
+  describe_machine([this](const char* command, const std::string& arguments,
+                          auto done) { qemu_.ask(command, arguments, -1, std::move(done)); },
+                   *plan, state_,
+                   [this](tl::expected<machine_shape, error> shape) {
+                     if (stage_ != stage::asks) return;
+                     // Of a QEMU that has ended qemu_ended() knows more.
+                     if (!shape && shape.error().code == errc::connection_lost) return;
+                     if (!shape) return fail(shape.error().message);
+                     header_.machine = std::move(*shape);
+                     begin_stream();
+                   });
+}
+
+void memory_keeper::begin_stream() {
+  if (cancelled_) return fail({});
+  if (saves() && stream_.holds_guest()) return fail("it is moving to another node");
+  std::array<int, 2> ends{};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
+    return fail(system_error("cannot make a socket").message);
+  socket_ = unique_fd{ends[0]};
+  stage_ = stage::streams;
+  streamed_ = {};
+  since_ms_ = now_ms_;
+  saves() ? begin_saving(unique_fd{ends[1]}) : begin_loading(unique_fd{ends[1]});
+}
+
+void memory_keeper::begin_saving(unique_fd theirs) {
+  if (freeing_.valid()) freeing_.wait();  // the last try has had the same name
+  writer_ = std::make_unique<memory_writer>(name_of::memory);
+  job_ = std::async(std::launch::async, [this] { return writer_->take(socket_.get(), bytes_); });
+  stream_.send(std::move(theirs), {.answers = false, .stops_first = true}, now_ms_);
+}
+
+void memory_keeper::begin_loading(unique_fd theirs) {
+  auto file = memory_file::open(warm_.empty() ? name_of::memory : warm_);
+  if (!file) return fail(file.error().message);
+  if (!warm_.empty()) file->header.disks.clear();  // its disks are new ones
+  if (const auto fits = check_fit(file->header, header_); !fits) return fail(fits.error().message);
+  file_ = std::move(*file);
+  job_ = std::async(std::launch::async, [this] { return file_->give(socket_.get(), bytes_); });
+  stream_.receive(std::move(theirs), false);
+}
+
+// ------------------------------------------------------------------ the stream, and its end
+
+bool memory_keeper::job_has_ended() {
+  return job_.valid() && job_.wait_for(std::chrono::seconds{0}) == std::future_status::ready;
+}
+
+void memory_keeper::follow_stream(bool disks_answer) {
+  if (now_ms_ >= since_ms_ + tell_every_ms) {
+    since_ms_ = now_ms_;
+    kept_.bytes = bytes_.load(std::memory_order_relaxed);
+    changed_ = true;
+  }
+  if (job_has_ended()) {
+    streamed_ = job_.get();
+    if (!streamed_ && !saves()) return fail(streamed_.error().message);
+    if (!streamed_) stream_.cancel(streamed_.error().message);
+  }
+  const auto is = stream_.now();
+  if (is == memory_state::step::failed) ::shutdown(socket_.get(), SHUT_RDWR);
+  if (job_.valid() || is == memory_state::step::flowing) return;
+  if (!streamed_) return fail(streamed_.error().message);
+  if (is != memory_state::step::whole || cancelled_) return fail(state_.memory.reason);
+  if (saves() || disks_answer) commit();
+}
+
+void memory_keeper::commit() {
+  stage_ = stage::commits;
+  kept_.bytes = bytes_.load(std::memory_order_relaxed);
+  socket_.reset();
+  if (!saves() && !warm_.empty()) return committed({});
+  const auto name_it = [this]() -> outcome {
+    for (const auto& path : disk_files_) {  // QEMU has written its last byte to them
+      auto mark = mark_of(path);
+      if (!mark) return tl::unexpected(mark.error());
+      header_.disks.push_back(std::move(*mark));
+    }
+    return writer_->finish(header_);
+  };
+  const auto remove_it = []() -> outcome {
+    if (::unlink(name_of::memory) != 0)
+      return tl::unexpected(system_error("cannot remove the file of its memory"));
+    return sync_path(".");
+  };
+  job_ =
+      saves() ? std::async(std::launch::async, name_it) : std::async(std::launch::async, remove_it);
+}
+
+void memory_keeper::committed(const outcome& done) {
+  if (!done) return fail(done.error().message);
+  stage_ = stage::idle;
+  if (saves()) return set(step::saved);
+  set(warm_.empty() ? step::resumed : step::warm);
+  stream_.go_on();
+  freeing_ =
+      std::async(std::launch::async, [gone = std::move(file_->fd)]() mutable { gone.reset(); });
+}
+
+bool memory_keeper::tick(std::uint64_t now_ms, bool disks_answer) {
+  now_ms_ = now_ms;
+  // A host that shuts down has given that move up, but QEMU or the cluster has the last word.
+  const bool is_moving = saves() && stream_.holds_guest();
+  if (stage_ == stage::waits && disks_answer && !is_moving)
+    ask_qemu();
+  else if (stage_ == stage::waits && saves() && now_ms >= since_ms_ + disks_wait_ms)
+    fail(std::string{"its guest has waited for "} +
+         (is_moving ? "the end of its move" : "the copies of its disks") + " for " +
+         std::to_string(disks_wait_ms / 1000) + " s");
+  else if (stage_ == stage::streams)
+    follow_stream(disks_answer);
+  else if (stage_ == stage::commits && job_has_ended())
+    committed(job_.get());
+  return std::exchange(changed_, false);
+}
+
+std::optional<std::uint64_t> memory_keeper::deadline() const {
+  return stage_ == stage::idle ? std::nullopt : std::optional{now_ms_ + look_every_ms};
+}
+
+void memory_keeper::qemu_ended() {
+  const auto was = std::exchange(stage_, stage::idle);
+  if (was == stage::idle) return;
+  ::shutdown(socket_.get(), SHUT_RDWR);
+  const auto done = job_.valid() ? job_.get() : outcome{};
+  writer_.reset();
+  if (saves()) return set(was == stage::commits && done ? step::saved : step::none);
+  if (was == stage::commits && done) return set(step::resumed);
+  // A QEMU that was killed may do better the next time. One that gives up says why.
+  if (!done)
+    set(step::not_loaded, done.error().message);
+  else if (state_.exit_code > 0 || !warm_.empty())
+    set(step::not_loaded,
+        "QEMU could not load it" + (file_ && file_->header.qemu != header_.qemu
+                                        ? " (version " + file_->header.qemu + " has saved it)"
+                                        : ""));
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,221 @@
+#include "runtime/guard/process/memory_stream.hpp"
+
+#include <sys/socket.h>
+
+#include <array>
+#include <cerrno>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+constexpr const char* stream_name = R"({"fdname": "memory"})";
+constexpr const char* stream_uri = R"({"uri": "fd:memory"})";
+
+/// Without the return path a source says `completed` of what its target has refused.
+std::string capabilities_for(bool answers, bool throttles) {
+  const auto one = [](const char* name, bool on) {
+    return json{{"capability", name}, {"state", on}};
+  };
+  return json{{"capabilities",
+               {one("events", true), one("return-path", answers), one("auto-converge", throttles)}}}
+      .dump();
+}
+
+std::uint64_t figure(const json& object, const char* key) {
+  const auto at = object.find(key);
+  return at != object.end() && at->is_number_unsigned() ? at->get<std::uint64_t>() : 0;
+}
+
+}  // namespace
+
+std::uint32_t standstill_ms_after(std::uint32_t rounds) noexcept {
+  if (rounds < 5) return 50;
+  return rounds < 15 ? 300 : 1000;
+}
+
+memory_stream::memory_stream(guard_monitor& qemu, memory_state& state, bool incoming)
+    : qemu_(qemu), state_(state), holds_(incoming), told_holds_(incoming) {
+  if (incoming) qemu_.stands_for_memory();
+}
+
+void memory_stream::send(unique_fd to, way how, std::uint64_t now_ms) {
+  if (holds_) return;
+  state_ = {};
+  state_.is = step::flowing;
+  holds_ = sends_ = true;
+  cancelled_.clear();
+  stream_ = std::move(to);
+  now_ms_ = moved_ms_ = now_ms;
+  look_ms_ = now_ms + look_every_ms;
+  standstill_ms_ = standstill_ms_after(0);
+  how.stops_first ? qemu_.hold(guard_monitor::cause::memory) : qemu_.keep_for_memory();
+  const json parameters{{"max-bandwidth", std::uint64_t{1} << 40U},  // QEMU's own limit is 1 Gbit/s
+                        {"downtime-limit", standstill_ms_},
+                        {"cpu-throttle-initial", 30},
+                        {"cpu-throttle-increment", 20}};
+  run({{"migrate-set-capabilities", capabilities_for(how.answers, !how.stops_first)},
+       {"migrate-set-parameters", parameters.dump()},
+       {"getfd", stream_name, true},
+       {"migrate", stream_uri}});
+}
+
+void memory_stream::receive(unique_fd from, bool answers) {
+  if (!holds_ || state_.is != step::none) return;
+  state_.is = step::flowing;
+  stream_ = std::move(from);
+  // The node announces the guest's links once it runs here, and QEMU sends nothing before that.
+  // With no round at all, QEMU 7.2 frees a timer and crashes at the guest's next reset or shutdown.
+  run({{"migrate-set-capabilities", capabilities_for(answers, false)},
+       {"migrate-set-parameters", R"({"announce-rounds": 1})"},
+       {"getfd", stream_name, true},
+       {"migrate-incoming", stream_uri}});
+}
+
+/// One after the other: none is safe without those before it.
+void memory_stream::run(std::vector<command> rest) {
+  if (rest.empty()) {
+    if (!sends_) stream_.reset();  // its end is QEMU's to tell the other side
+    return;
+  }
+  if (!cancelled_.empty()) return fail(cancelled_);
+  const command next = std::move(rest.front());
+  rest.erase(rest.begin());
+  qemu_.ask(next.name, next.arguments, next.with_stream ? stream_.get() : -1,
+            [this, later = std::move(rest)](const auto& answer) {
+              answer ? run(later) : fail("QEMU: " + answer.error().message);
+            });
+}
+
+void memory_stream::cancel(const std::string& reason) {
+  if (state_.is != step::flowing || !sends_ || !cancelled_.empty()) return;
+  cancelled_ = reason;
+  if (::shutdown(stream_.get(), SHUT_RDWR) != 0 && errno == ENOTSOCK)
+    qemu_.ask("migrate_cancel", {}, -1, [](const auto&) {});
+}
+
+void memory_stream::hear(const std::vector<qmp_message>& events) {
+  for (const auto& event : events) {
+    if (event.name != "MIGRATION" || state_.is != step::flowing) continue;
+    const auto status = json_text(event.text, "status");
+    if (status == "completed") is_whole();
+    if (status != "failed" && status != "cancelled") continue;
+    qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
+      const auto said = answer ? json_text(*answer, "error-desc") : std::string{};
+      fail(!cancelled_.empty() ? cancelled_ : said.empty() ? "the stream has broken" : said);
+    });
+  }
+}
+
+void memory_stream::is_whole() {
+  state_.is = step::whole;
+  state_.left_bytes = 0;
+  stream_.reset();
+  qemu_.stands_for_memory();
+  if (sends_)
+    qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
+      if (answer && state_.is == step::whole) take_figures(*answer);
+    });
+}
+
+void memory_stream::fail(const std::string& reason) {
+  if (state_.is != step::flowing) return;
+  state_.is = step::failed;
+  state_.reason = reason;
+  stream_.reset();
+  if (!sends_) return;
+  qemu_.ask("closefd", stream_name, -1, [](const auto&) {});  // where it was never used
+  holds_ = false;
+  qemu_.let_go(guard_monitor::cause::memory);
+}
+
+void memory_stream::go_on() {
+  if (state_.is != step::whole) return;
+  state_ = {};
+  holds_ = false;
+  dump_.reset();
+  qemu_.let_go(guard_monitor::cause::memory);
+}
+
+void memory_stream::take_figures(std::string_view text) {
+  const auto all = json::parse(text, nullptr, false);
+  const auto ram = all.find("ram");
+  if (ram == all.end()) return;
+  if (figure(*ram, "transferred") != state_.sent_bytes) moved_ms_ = now_ms_;
+  state_.sent_bytes = figure(*ram, "transferred");
+  state_.left_bytes = figure(*ram, "remaining");
+  state_.total_bytes = figure(*ram, "total");
+  state_.rounds = static_cast<std::uint32_t>(figure(*ram, "dirty-sync-count"));
+  state_.throttle_percent = static_cast<std::uint32_t>(figure(all, "cpu-throttle-percentage"));
+  if (state_.is != step::flowing) return;
+  const auto allowed = standstill_ms_after(state_.rounds);
+  if (std::exchange(standstill_ms_, allowed) != allowed)
+    qemu_.ask("migrate-set-parameters", json{{"downtime-limit", allowed}}.dump(), -1,
+              [](const auto&) {});
+}
+
+bool memory_stream::tick(std::uint64_t now_ms) {
+  now_ms_ = now_ms;
+  if (const auto due = deadline(); due && *due <= now_ms) {
+    look_ms_ = now_ms + look_every_ms;
+    if (now_ms >= moved_ms_ + silence_ms)
+      cancel("nothing could be sent for " + std::to_string(silence_ms / 1000) + " s");
+    if (!std::exchange(is_asking_, true))
+      qemu_.ask("query-migrate", {}, -1, [this](const auto& answer) {
+        is_asking_ = false;
+        if (answer && state_.is == step::flowing) take_figures(*answer);
+      });
+  }
+  const bool same = told_ == state_ && told_holds_ == holds_;
+  if (!same) told_ = state_;
+  told_holds_ = holds_;
+  return !same;
+}
+
+std::optional<std::uint64_t> memory_stream::deadline() const {
+  return sends_ && state_.is == step::flowing ? std::optional{look_ms_} : std::nullopt;
+}
+
+// ------------------------------------------------------------------ the digest
+
+void memory_stream::make_digest() {
+  if (state_.is != step::whole || dump_ || !state_.digest.empty()) return;
+  std::array<int, 2> ends{};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) {
+    state_.reason = system_error("cannot read the memory").message;
+    return;
+  }
+  dump_ = unique_fd{ends[0]};
+  const unique_fd theirs{ends[1]};
+  digest_ = {};
+  qemu_.ask("getfd", R"({"fdname": "dump"})", theirs.get(), [](const auto&) {});
+  qemu_.ask("dump-guest-memory", R"({"paging": false, "detach": true, "protocol": "fd:dump"})", -1,
+            [this](const auto& answer) {
+              if (answer || state_.is != step::whole) return;
+              dump_.reset();
+              state_.reason = "cannot read the memory: " + answer.error().message;
+            });
+}
+
+/// No more at a time than keeps the guard from its lease for a few milliseconds.
+void memory_stream::read() {
+  std::array<char, 65536> block{};
+  for (int blocks = 0; dump_ && blocks < 64; ++blocks) {
+    const ssize_t n = ::recv(dump_.get(), block.data(), block.size(), MSG_DONTWAIT);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return;
+    if (n > 0) {
+      digest_.feed({block.data(), static_cast<std::size_t>(n)});
+      continue;
+    }
+    dump_.reset();
+    state_.digest = digest_.text();
+    if (state_.digest.empty()) state_.reason = "cannot read the memory: QEMU has written none";
+  }
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,153 @@
+#include "runtime/guard/process/qemu_disk_hotplug.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "runtime/guard/shared/qemu_names.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+std::string file_node(const std::string& node) { return node + "-file"; }
+std::string copies_node(const std::string& node) { return node + "-copies"; }
+std::string socket_of(const std::string& node) { return node + "-socket"; }
+std::string lock_of(const std::string& node) { return node + "-lock"; }
+
+}  // namespace
+
+/// As qemu_argv() does it for disks that are there at the start.
+disk_plugs::steps disk_plugs::coming(const plugged_disk& disk, const std::string& port) {
+  const auto node = node_of_disk(disk.id);
+  steps out;
+  const auto add = [&](const char* command, const json& arguments, int file = -1) {
+    out.push_back({command, arguments.dump(), file});
+  };
+  if (disk.lock) add("getfd", {{"fdname", lock_of(node)}}, disk.lock.get());
+  if (disk.copies) add("getfd", {{"fdname", socket_of(node)}}, disk.copies.get());
+  const char* const zeroes = disk.copies ? "unmap" : "off";
+  add("blockdev-add", {{"driver", "file"},
+                       {"node-name", file_node(node)},
+                       {"filename", disk.path},
+                       {"discard", "unmap"},
+                       {"detect-zeroes", zeroes}});
+  if (disk.copies) {
+    add("blockdev-add", {{"driver", "nbd"},
+                         {"node-name", copies_node(node)},
+                         {"discard", "unmap"},
+                         {"detect-zeroes", zeroes},
+                         {"server", {{"type", "fd"}, {"str", socket_of(node)}}}});
+    add("blockdev-add", {{"driver", "quorum"},
+                         {"node-name", node},
+                         {"vote-threshold", 2},
+                         {"read-pattern", "fifo"},
+                         {"children", {file_node(node), copies_node(node)}}});
+  } else {
+    add("blockdev-add",
+        {{"driver", "raw"}, {"node-name", node}, {"file", file_node(node)}, {"discard", "unmap"}});
+  }
+  add("device_add", {{"driver", "virtio-blk-pci"},
+                     {"id", device_of_disk(disk.id)},
+                     {"drive", node},
+                     {"discard", !disk.copies},
+                     {"bus", port},
+                     {"serial", serial_of_disk(disk.name)}});
+  return out;
+}
+
+disk_plugs::steps disk_plugs::going(const std::string& id) {
+  const auto node = node_of_disk(id);
+  steps out;
+  for (const auto& one : {node, copies_node(node), file_node(node)})
+    out.push_back({"blockdev-del", json{{"node-name", one}}.dump()});
+  for (const auto& one : {socket_of(node), lock_of(node)})
+    out.push_back({"closefd", json{{"fdname", one}}.dump()});
+  return out;
+}
+
+void disk_plugs::run(std::shared_ptr<const steps> all, std::size_t at, bool all_must_work,
+                     outcome then) {
+  if (at == all->size()) return then({});
+  const auto& now = (*all)[at];
+  qemu_.ask(now.command, now.arguments, now.file,
+            [this, all, at, all_must_work, then](const auto& answer) {
+              if (!answer && all_must_work) return then(answer.error().message);
+              run(all, at + 1, all_must_work, then);
+            });
+}
+
+void disk_plugs::plug(plugged_disk disk) {
+  const auto free = std::ranges::find(ports_, std::string{});
+  if (free == ports_.end()) {
+    why_ = "QEMU has no port left for disk " + disk.name;
+    return;
+  }
+  *free = disk.id;
+  const auto port = name_of_port(static_cast<std::size_t>(free - ports_.begin()));
+  auto what = std::make_shared<const steps>(coming(disk, port));
+  // QEMU has its own descriptors once the first steps are done.
+  auto kept = std::make_shared<plugged_disk>(std::move(disk));
+  run(std::move(what), 0, true, [this, kept](const std::string& failure) {
+    if (failure.empty()) {
+      why_.clear();
+      return disks_.push_back(kept->id);
+    }
+    why_ = "QEMU rejected disk " + kept->name + ": " + failure;
+    run(std::make_shared<const steps>(going(kept->id)), 0, false,
+        [this, id = kept->id](const std::string&) {
+          std::ranges::replace(ports_, id, std::string{});
+        });
+  });
+}
+
+void disk_plugs::unplug(const std::string& id, std::uint64_t now_ms) {
+  if (std::ranges::find(ports_, id) == ports_.end()) {
+    why_ = "a disk that is not hot-pluggable stays attached until its VM stops";
+    return;
+  }
+  leaving_[id] = now_ms + let_go_within_ms;
+  qemu_.ask("device_del", json{{"id", device_of_disk(id)}}.dump(), -1,
+            [this, id](const auto& answer) {
+              // It is on its way out already, or was gone before.
+              if (!answer && answer.error().message.find("not found") != std::string::npos)
+                is_gone(id);
+            });
+}
+
+void disk_plugs::is_gone(const std::string& id) {
+  if (leaving_.erase(id) == 0) return;
+  run(std::make_shared<const steps>(going(id)), 0, false, [this, id](const std::string&) {
+    std::erase(disks_, id);
+    std::ranges::replace(ports_, id, std::string{});
+    why_.clear();
+  });
+}
+
+void disk_plugs::hear(const std::vector<qmp_message>& events) {
+  for (const auto& event : events) {
+    if (event.name != "DEVICE_DELETED") continue;
+    const auto device = json_text(event.text, "device");
+    const auto all = leaving_;
+    for (const auto& [id, until] : all)
+      if (device == device_of_disk(id)) is_gone(id);
+  }
+}
+
+void disk_plugs::tick(std::uint64_t now_ms) {
+  for (auto& [id, until] : leaving_) {
+    if (until == 0 || now_ms < until) continue;
+    until = 0;
+    why_ = "its guest does not release a disk: it may be in use, or the guest does not react";
+  }
+}
+
+std::optional<std::uint64_t> disk_plugs::deadline() const {
+  std::optional<std::uint64_t> out;
+  for (const auto& [id, until] : leaving_)
+    if (until != 0) out = std::min(out.value_or(until), until);
+  return out;
+}
+
+}  // namespace blixard::vm

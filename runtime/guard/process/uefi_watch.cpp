@@ -1,0 +1,38 @@
+#include "runtime/guard/process/uefi_watch.hpp"
+
+#include <cstddef>
+
+#include "runtime/guard/shared/console.hpp"
+
+namespace blixard::vm {
+
+boot_trouble uefi_watch::hear(std::string_view printed) {
+  constexpr std::size_t line_max_bytes = 1024;
+  for (auto end = printed.find('\n');; end = printed.find('\n')) {
+    line_ += printed.substr(0, end).substr(0, line_max_bytes - line_.size());
+    if (end == std::string_view::npos) return trouble_;
+    if (line_.find("BdsDxe: ") != std::string::npos || line_.find(">>Start ") != std::string::npos)
+      take_line(clean_line(line_));
+    line_.clear();
+    printed.remove_prefix(end + 1);
+  }
+}
+
+void uefi_watch::take_line(std::string_view line) {
+  const bool is_built_in = line.find(" from Fv(") != std::string_view::npos;  // its shell, its menu
+  const bool starts = line.starts_with("BdsDxe: starting ");
+  const bool is_refused = line.starts_with("BdsDxe: failed to ") &&
+                          (line.ends_with("Access Denied") || line.ends_with("Security Violation"));
+  // It tries the network when it has tried all disks.
+  const bool gives_up = line.starts_with("BdsDxe: No bootable option") ||
+                        line.starts_with(">>Start PXE") ||
+                        (starts && line.find("\"EFI Internal Shell\"") != std::string_view::npos);
+  if (is_refused && !is_built_in)
+    trouble_ = boot_trouble::loader_refused;
+  else if (starts && !is_built_in)
+    trouble_ = boot_trouble::none;
+  else if (gives_up && trouble_ == boot_trouble::none)
+    trouble_ = boot_trouble::no_loader;
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,139 @@
+#include "runtime/guard/shared/disk_replicas.hpp"
+
+#include <array>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+namespace blixard::vm {
+namespace {
+
+using copies::change;
+using copies::copy_state;
+using nlohmann::json;
+
+constexpr std::array change_names{"progress", "open",  "close",  "out",      "rewrite",
+                                  "in_sync",  "refit", "verify", "hand_over"};
+constexpr std::array state_names{"in_sync", "out", "rewritten"};
+
+template <class Enum, std::size_t N>
+Enum enum_from_json(const std::array<const char*, N>& names, const json& name) {
+  for (std::size_t i = 0; i < N; ++i)
+    if (name == names[i]) return static_cast<Enum>(i);
+  throw std::out_of_range("unknown word " + name.dump());
+}
+
+template <class F>
+auto decode(F&& read) -> tl::expected<decltype(read()), error> try {
+  return read();
+} catch (const json::exception& e) {
+  return tl::unexpected(make_error(errc::internal, e.what()));
+} catch (const std::out_of_range& e) {
+  return tl::unexpected(make_error(errc::internal, e.what()));
+}
+
+}  // namespace
+
+std::string encode(const copies::decision& d) {
+  json copies = json::array();
+  for (const auto& c : d.copies)
+    copies.push_back({{"node", c.node.value()},
+                      {"state", state_names.at(static_cast<std::size_t>(c.state))},
+                      {"stamp", c.stamp},
+                      {"placed", c.placed},
+                      {"address", c.address}});
+  return json{{"generation", d.generation},
+              {"open", d.open},
+              {"opener", d.opener},
+              {"copies", std::move(copies)},
+              {"verify", d.verify},
+              {"repair_from", d.repair_from.value()},
+              {"vm", json{{"generation", d.vm.generation},
+                          {"node", d.vm.node.value()},
+                          {"placed", d.vm.placed},
+                          {"to", d.vm.to.value()},
+                          {"verify", d.vm.verify},
+                          {"came_with", d.vm.came_with}}}}
+      .dump();
+}
+
+std::string encode(const copies::wish& w) {
+  json stamped = json::array();
+  for (const auto node : w.stamped) stamped.push_back(node.value());
+  json found = json::array();
+  for (const auto& f : w.found)
+    found.push_back({{"node", f.node.value()},
+                     {"differing", f.differing},
+                     {"more", f.more},
+                     {"first", f.first},
+                     {"unreadable", f.unreadable},
+                     {"repaired", f.repaired}});
+  return json{{"what", change_names.at(static_cast<std::size_t>(w.what))},
+              {"generation", w.generation},
+              {"copy", w.copy.value()},
+              {"percent", w.percent},
+              {"opener", w.opener},
+              {"stamped", std::move(stamped)},
+              {"disks", w.disks},
+              {"differed", w.differed},
+              {"verify", w.verify},
+              {"unreadable", w.unreadable},
+              {"vm_generation", w.vm_generation},
+              {"still_ms", w.still_ms},
+              {"found", std::move(found)}}
+      .dump();
+}
+
+tl::expected<copies::decision, error> decode_decision(std::string_view text) {
+  return decode([&] {
+    const json j = json::parse(text);
+    copies::decision d;
+    d.generation = j.at("generation").get<std::uint64_t>();
+    d.open = j.at("open").get<bool>();
+    d.opener = j.at("opener").get<std::uint64_t>();
+    d.verify = j.value("verify", std::uint64_t{0});
+    d.repair_from = node_id{j.value("repair_from", std::uint64_t{0})};
+    if (const auto vm = j.find("vm"); vm != j.end())
+      d.vm = {.generation = vm->at("generation").get<std::uint64_t>(),
+              .node = node_id{vm->at("node").get<std::uint64_t>()},
+              .placed = vm->at("placed").get<std::uint64_t>(),
+              .to = node_id{vm->at("to").get<std::uint64_t>()},
+              .verify = vm->at("verify").get<bool>(),
+              .came_with = vm->at("came_with").get<std::uint64_t>()};
+    for (const auto& c : j.at("copies"))
+      d.copies.push_back({.node = node_id{c.at("node").get<std::uint64_t>()},
+                          .state = enum_from_json<copy_state>(state_names, c.at("state")),
+                          .stamp = c.at("stamp").get<std::uint64_t>(),
+                          .placed = c.at("placed").get<std::uint64_t>(),
+                          .address = c.at("address").get<std::string>()});
+    return d;
+  });
+}
+
+tl::expected<copies::wish, error> decode_wish(std::string_view text) {
+  return decode([&] {
+    const json j = json::parse(text);
+    copies::wish w;
+    w.what = enum_from_json<change>(change_names, j.at("what"));
+    w.generation = j.at("generation").get<std::uint64_t>();
+    w.copy = node_id{j.at("copy").get<std::uint64_t>()};
+    w.percent = j.at("percent").get<std::uint32_t>();
+    w.opener = j.at("opener").get<std::uint64_t>();
+    w.disks = j.value("disks", 0U);
+    w.differed = j.value("differed", std::uint64_t{0});
+    for (const auto& node : j.at("stamped")) w.stamped.emplace_back(node.get<std::uint64_t>());
+    w.verify = j.value("verify", std::uint64_t{0});
+    w.unreadable = j.value("unreadable", std::uint64_t{0});
+    w.vm_generation = j.value("vm_generation", std::uint64_t{0});
+    w.still_ms = j.value("still_ms", std::uint64_t{0});
+    for (const auto& f : j.value("found", json::array()))
+      w.found.push_back({.node = node_id{f.at("node").get<std::uint64_t>()},
+                         .differing = f.at("differing").get<std::uint64_t>(),
+                         .more = f.at("more").get<bool>(),
+                         .first = f.at("first").get<std::uint64_t>(),
+                         .unreadable = f.at("unreadable").get<std::uint64_t>(),
+                         .repaired = f.at("repaired").get<bool>()});
+    return w;
+  });
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,205 @@
+#include "runtime/guard/shared/machine_shape.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "runtime/base/text/json_depth.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/guard/shared/record.hpp"
+
+namespace blixard::vm {
+
+// Found by the library beside their types.
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(qemu_link, address, mtu)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(windows_machine, is, sata_disk, e1000e, probe_disk,
+                                   generation_id)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_processor, number, socket, core, thread)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(plugged_memory, number, slot, address, bytes)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape::of_run, memory_bytes, restarts, set_index,
+                                   started_index)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(machine_shape, accelerator, machine, cpu, uuid, vcpus, vcpus_max,
+                                   memory_bytes, memory_max_bytes, kernel, disk_image, own_disk,
+                                   seed, screen, tpm, windows, copied, user_network, links,
+                                   loose_cards, forwards, more_processors, more_memory, disk_ports,
+                                   attached, cpu_features, run)
+
+namespace {
+
+using nlohmann::json;
+
+constexpr std::size_t parts_max = 256;  // of one kind
+constexpr std::size_t word_max_bytes = 256;
+
+/// Letters, digits, and these signs.
+bool is_plain(std::string_view word, std::string_view signs) {
+  return word.size() <= word_max_bytes && std::ranges::all_of(word, [signs](char c) {
+           return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+                  signs.find(c) != std::string_view::npos;
+         });
+}
+
+/// The number at the end of a name that resize() has given.
+std::uint64_t device_number(std::string_view name) {
+  const auto digits = name.substr(name.find_last_not_of("0123456789") + 1);
+  std::uint64_t out = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), out);
+  return out;
+}
+
+/// Lives as long as one of its questions is under way.
+class describing : public std::enable_shared_from_this<describing> {
+ public:
+  describing(qmp_execute execute, machine_shape shape,
+             std::function<void(tl::expected<machine_shape, error>)> done)
+      : execute_(std::move(execute)), done_(std::move(done)), shape_(std::move(shape)) {}
+
+  void begin() {
+    ++under_way_;
+    ask("query-status", {}, &describing::take_status);
+    ask("query-cpus-fast", {}, &describing::take_processors);
+    ask("query-memory-devices", {}, &describing::take_memory);
+    ask("qom-get", {{"path", "/machine"}, {"property", "type"}}, &describing::take_type);
+    one_ended();
+  }
+
+ private:
+  void ask(const char* command, const json& arguments, void (describing::*take)(const json&)) {
+    ++under_way_;
+    execute_(command, arguments.empty() ? std::string{} : arguments.dump(),
+             [self = shared_from_this(), take](const qmp_client::answer& a) {
+               try {
+                 if (a) (self.get()->*take)(json::parse(*a));
+                 if (!a) self->failure_ = a.error();
+               } catch (const json::exception& e) {
+                 self->failure_ = make_error(errc::internal, e.what());
+               }
+               self->one_ended();
+             });
+  }
+  void one_ended() {
+    if (--under_way_ != 0) return;
+    failure_ ? done_(tl::unexpected(*failure_)) : done_(shape_);
+  }
+
+  /// QEMU would let it go on without waking it up.
+  void take_status(const json& status) {
+    if (status.at("status") == "suspended")
+      failure_ = make_error(errc::unsupported, "its guest has suspended itself");
+  }
+  void take_processors(const json& all) {
+    for (const auto& cpu : all) {
+      const auto path = cpu.at("qom-path").get<std::string>();
+      const auto& place = cpu.at("props");
+      if (path.starts_with("/machine/peripheral/"))
+        shape_.more_processors.push_back({static_cast<std::uint32_t>(device_number(path)),
+                                          place.value("socket-id", 0U), place.value("core-id", 0U),
+                                          place.value("thread-id", 0U)});
+    }
+    ask("qom-get", {{"path", all.at(0).at("qom-path")}, {"property", "feature-words"}},
+        &describing::take_features);
+  }
+  void take_features(const json& words) { shape_.cpu_features = cpu_features_in(words.dump()); }
+  void take_memory(const json& all) {
+    for (const auto& device : all) {
+      const auto& is = device.at("data");
+      shape_.more_memory.push_back(
+          {device_number(is.at("id").get<std::string>()), is.at("slot").get<std::uint32_t>(),
+           is.at("addr").get<std::uint64_t>(), is.at("size").get<std::uint64_t>()});
+    }
+  }
+  /// "q35" is another machine in each version of QEMU.
+  void take_type(const json& type) {
+    const auto name = type.get<std::string>();
+    if (name.starts_with("pc-q35-")) shape_.machine = name.substr(0, name.rfind("-machine"));
+  }
+
+  const qmp_execute execute_;
+  const std::function<void(tl::expected<machine_shape, error>)> done_;
+  machine_shape shape_;
+  std::optional<error> failure_;
+  int under_way_ = 0;
+};
+
+}  // namespace
+
+std::string encode(const machine_shape& shape) {
+  return json(shape).dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+tl::expected<machine_shape, error> decode_shape(std::string_view text) {
+  const auto malformed = [](const std::string& what) {
+    return tl::unexpected(
+        make_error(errc::invalid_argument, "the description of the machine is malformed: " + what));
+  };
+  if (nests_too_deeply(text)) return malformed("it is nested too deeply");
+  machine_shape s;
+  try {
+    s = json::parse(text).get<machine_shape>();
+  } catch (const json::exception& e) {
+    return malformed(e.what());
+  }
+  if (!is_plain(s.machine, "-.") || !(s.machine.empty() || s.machine.starts_with("pc-q35-")))
+    return malformed("that is no type of machine");
+  if (!is_plain(s.windows.generation_id, "-")) return malformed("that is no generation id");
+  if (!is_plain(s.cpu, "-._,=+")) return malformed("that is no model of a processor");
+  if (std::max({s.links.size(), s.forwards.size(), s.more_processors.size(), s.more_memory.size(),
+                s.disk_ports.size(), s.attached.size()}) > parts_max)
+    return malformed("it has too many devices");
+  return s;
+}
+
+void describe_machine(qmp_execute execute, const launch_plan& plan, const guard_state& state,
+                      std::function<void(tl::expected<machine_shape, error>)> done) {
+  auto shape = decode_shape(plan.shape);
+  if (!shape)
+    return done(tl::unexpected(
+        make_error(errc::unsupported, "an earlier version of Blixard has started it")));
+  // An own disk is the first, and never comes or goes.
+  const bool has_own = shape->own_disk && !state.disks.empty();
+  shape->attached.assign(state.disks.begin() + (has_own ? 1 : 0), state.disks.end());
+  shape->disk_ports = state.ports;
+  shape->copied = !plan.copied.folders.empty();
+  shape->forwards = plan.forwards;
+  shape->run = {plan.memory_bytes, plan.restarts, plan.set_index, plan.started_index};
+  std::make_shared<describing>(std::move(execute), std::move(*shape), std::move(done))->begin();
+}
+
+std::string qemu_version_in(const std::string& answer) {
+  const auto all = json::parse(answer, nullptr, false);
+  const auto qemu = all.find("qemu");
+  if (qemu == all.end() || !qemu->is_object()) return {};
+  const auto part = [&](const char* key) { return qemu->value(key, json{}).dump(); };
+  return part("major") + "." + part("minor") + "." + part("micro");
+}
+
+std::string cpu_features_in(std::string_view text) {
+  std::set<std::string> words;
+  for (const auto& word : json::parse(text, nullptr, false)) {
+    if (!word.is_object() || word.value("features", json{}) == 0) continue;
+    words.insert(word.value("cpuid-input-eax", json{}).dump() + "." +
+                 word.value("cpuid-input-ecx", json(0)).dump() + "." +
+                 json_text(word.dump(), "cpuid-register") + "=" +
+                 word.value("features", json{}).dump());
+  }
+  std::string out;
+  for (const auto& word : words) out += (out.empty() ? "" : " ") + word;
+  return out;
+}
+
+tl::expected<void, error> check_same_processor(const machine_shape& wanted,
+                                               const machine_shape& has) {
+  if (wanted.cpu_features == has.cpu_features) return {};
+  return tl::unexpected(make_error(
+      errc::conflict,
+      wanted.cpu.empty()
+          ? "the guest uses all features of its host's processor, and this one has others"
+          : "the processor model " + wanted.cpu.substr(0, wanted.cpu.find(',')) +
+                " has other features on this node"));
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,354 @@
+#include "runtime/guard/shared/record.hpp"
+
+#include <array>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <stdexcept>
+#include <utility>
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+constexpr std::array phase_names{"starting", "running", "paused", "exited"};
+constexpr std::array ended_names{"itself", "command", "lease", "start"};
+constexpr std::array trouble_names{"none", "loader_refused", "no_loader"};
+constexpr std::array kept_names{"none",    "saving",  "saved",      "not_saved",
+                                "loading", "resumed", "not_loaded", "warm"};
+constexpr std::array memory_names{"none", "flowing", "whole", "failed"};
+
+template <class Enum, std::size_t N>
+std::optional<Enum> by_name(const std::array<const char*, N>& names, const std::string& name) {
+  for (std::size_t i = 0; i < N; ++i)
+    if (name == names[i]) return static_cast<Enum>(i);
+  return std::nullopt;
+}
+
+/// Invalid UTF-8 (a name of a file, a line of stderr) is replaced, never an exception.
+std::string dump(const json& j) { return j.dump(-1, ' ', false, json::error_handler_t::replace); }
+
+error malformed(const std::string& what) {
+  return make_error(errc::internal, "malformed record: " + what);
+}
+
+/// A number that is a whole one and fits; the library would convert any.
+template <class T>
+T whole(const json& j, const char* key, T otherwise) {
+  const auto at = j.find(key);
+  if (at == j.end()) return otherwise;
+  if (at->is_number_unsigned() && std::in_range<T>(at->get<std::uint64_t>())) return at->get<T>();
+  if (at->is_number_integer() && !at->is_number_unsigned() &&
+      std::in_range<T>(at->get<std::int64_t>()))
+    return at->get<T>();
+  throw std::out_of_range(std::string(key) + " is not a number in the allowed range");
+}
+
+json json_of(const copied_disks& c) {
+  return {{"folders", c.folders},
+          {"unstamped", c.unstamped},
+          {"node", c.node},
+          {"cluster", c.cluster},
+          {"owner", c.owner},
+          {"lag_seconds", c.lag_seconds},
+          {"tls", {c.tls.ca, c.tls.cert, c.tls.key}}};
+}
+
+copied_disks copied_in(const json& j) {
+  const auto& tls = j.at("tls");
+  return {
+      j.at("folders").get<std::vector<std::string>>(),
+      j.value("unstamped", std::vector<std::string>{}),
+      whole(j, "node", std::uint64_t{0}),
+      whole(j, "cluster", std::uint64_t{0}),
+      j.at("owner").get<std::string>(),
+      whole(j, "lag_seconds", std::uint32_t{0}),
+      {tls.at(0).get<std::string>(), tls.at(1).get<std::string>(), tls.at(2).get<std::string>()}};
+}
+
+json json_of(const tpm_plan& t) {
+  return {{"program", t.program}, {"disk", t.disk}, {"was_kept", t.was_kept}, {"is_new", t.is_new}};
+}
+
+tpm_plan tpm_in(const json& j) {
+  return {j.value("program", ""), j.value("disk", ""), j.value("was_kept", false),
+          j.value("is_new", false)};
+}
+
+json json_of(const warm_plan& w) {
+  return {{"index", w.index},
+          {"ram", w.ram},
+          {"state", w.state},
+          {"why_cold", w.why_cold},
+          {"is_held", w.is_held}};
+}
+
+warm_plan warm_in(const json& j) {
+  return {whole(j, "index", std::uint64_t{0}), j.value("ram", ""), j.value("state", ""),
+          j.value("why_cold", ""), j.value("is_held", false)};
+}
+
+json json_of(const kept_memory& k) {
+  return {{"is", kept_names.at(static_cast<std::size_t>(k.is))},
+          {"order", k.order},
+          {"bytes", k.bytes},
+          {"why", k.why}};
+}
+
+kept_memory kept_in(const json& j) {
+  using step = kept_memory::step;
+  return {by_name<step>(kept_names, j.value("is", "")).value_or(step::none),
+          whole(j, "order", std::uint64_t{0}), whole(j, "bytes", std::uint64_t{0}),
+          j.value("why", "")};
+}
+
+json json_of(const memory_state& m) {
+  return {{"is", memory_names.at(static_cast<std::size_t>(m.is))},
+          {"sent_bytes", m.sent_bytes},
+          {"left_bytes", m.left_bytes},
+          {"total_bytes", m.total_bytes},
+          {"rounds", m.rounds},
+          {"throttle_percent", m.throttle_percent},
+          {"reason", m.reason},
+          {"digest", m.digest}};
+}
+
+memory_state memory_in(const json& j) {
+  using step = memory_state::step;
+  return {by_name<step>(memory_names, j.value("is", "")).value_or(step::none),
+          whole(j, "sent_bytes", std::uint64_t{0}),
+          whole(j, "left_bytes", std::uint64_t{0}),
+          whole(j, "total_bytes", std::uint64_t{0}),
+          whole(j, "rounds", 0U),
+          whole(j, "throttle_percent", 0U),
+          j.value("reason", ""),
+          j.value("digest", "")};
+}
+
+}  // namespace
+
+const char* to_string(backend_kind b) noexcept {
+  return b == backend_kind::qemu ? "qemu" : "process";
+}
+
+std::string encode(const launch_plan& p) {
+  return dump(json{{"vm", p.vm},
+                   {"generation", p.generation},
+                   {"restarts", p.restarts},
+                   {"set_index", p.set_index},
+                   {"started_index", p.started_index},
+                   {"placed", p.placed},
+                   {"failures", p.failures},
+                   {"name", p.name},
+                   {"backend", to_string(p.backend)},
+                   {"accelerator", p.accelerator},
+                   {"uuid", p.uuid},
+                   {"argv", p.argv},
+                   {"env", p.env},
+                   {"vcpus", p.vcpus},
+                   {"memory_bytes", p.memory_bytes},
+                   {"vcpus_max", p.vcpus_max},
+                   {"memory_max_bytes", p.memory_max_bytes},
+                   {"forwards", p.forwards},
+                   {"open_files", p.open_files},
+                   {"lease", p.lease},
+                   {"ready_text", p.ready_text},
+                   {"uefi", p.uefi},
+                   {"stop_timeout_ms", p.stop_timeout_ms},
+                   {"guard_qmp", p.guard_qmp},
+                   {"resumes", p.resumes},
+                   {"suspends_with_host", p.suspends_with_host},
+                   {"taps", p.taps},
+                   {"has_user_links", p.has_user_links},
+                   {"nat_ports", p.nat_ports},
+                   {"tpm", json_of(p.tpm)},
+                   {"warm", json_of(p.warm)},
+                   {"presses_keys", p.presses_keys},
+                   {"network_space", p.network_space},
+                   {"disks", p.disks},
+                   {"ports", p.ports},
+                   {"shape", p.shape},
+                   {"incoming", p.incoming},
+                   {"arrives_as", p.arrives_as},
+                   {"node", p.node},
+                   {"copied", json_of(p.copied)}});
+}
+
+std::string encode(const fitted_disks& f) {
+  json disks = json::array();
+  for (const auto& d : f.disks)
+    disks.push_back({{"id", d.id},
+                     {"name", d.name},
+                     {"folder", d.folder},
+                     {"lock", d.lock},
+                     {"unstamped", d.unstamped}});
+  return dump(json{{"disks", std::move(disks)}, {"copied", json_of(f.copied)}});
+}
+
+std::string encode(const guard_state& s) {
+  return dump(json{{"phase", phase_names.at(static_cast<std::size_t>(s.phase))},
+                   {"guard_pid", s.guard_pid},
+                   {"guard_start", s.guard_start},
+                   {"pid", s.pid},
+                   {"pid_start", s.pid_start},
+                   {"boot", s.boot},
+                   {"cgroup", s.cgroup},
+                   {"limits", s.limits},
+                   {"ready", s.ready},
+                   {"trouble", trouble_names.at(static_cast<std::size_t>(s.trouble))},
+                   {"stopping", s.stopping},
+                   {"by", ended_names.at(static_cast<std::size_t>(s.by))},
+                   {"exit_code", s.exit_code},
+                   {"signal", s.signal},
+                   {"reason", s.reason},
+                   {"finished", s.finished},
+                   {"shutdown", s.shutdown},
+                   {"halted", s.halted},
+                   {"frozen", s.frozen},
+                   {"pauses", s.pauses},
+                   {"kept", json_of(s.kept)},
+                   {"copies_memory", s.copies_memory},
+                   {"wish", s.wish},
+                   {"copies", s.copies},
+                   {"tpm_kept", s.tpm_kept},
+                   {"tpm_trouble", s.tpm_trouble},
+                   {"plugs", s.plugs},
+                   {"closed", s.closed},
+                   {"disks", s.disks},
+                   {"ports", s.ports},
+                   {"disks_reason", s.disks_reason},
+                   {"moves", s.moves},
+                   {"memory", json_of(s.memory)},
+                   {"move_try", s.move_try},
+                   {"move_failure", s.move_failure ? json(*s.move_failure) : json{}},
+                   {"move_said", s.move_said},
+                   {"wants_digest", s.wants_digest},
+                   {"still_ms", s.still_ms ? json(*s.still_ms) : json{}},
+                   {"is_leaving", s.is_leaving},
+                   {"is_arriving", s.is_arriving},
+                   {"wants_locks", s.wants_locks}});
+}
+
+tl::expected<launch_plan, error> decode_plan(std::string_view text) try {
+  const json j = json::parse(text);
+  launch_plan p;
+  p.vm = whole(j, "vm", std::uint64_t{0});
+  if (p.vm == 0) return tl::unexpected(malformed("no vm"));
+  p.generation = whole(j, "generation", std::uint64_t{0});
+  p.restarts = whole(j, "restarts", std::uint64_t{0});
+  p.set_index = whole(j, "set_index", std::uint64_t{0});
+  p.started_index = whole(j, "started_index", std::uint64_t{0});
+  p.placed = whole(j, "placed", std::uint64_t{0});
+  p.failures = whole(j, "failures", 0U);
+  p.name = j.value("name", "");
+  p.backend = j.value("backend", "") == "qemu" ? backend_kind::qemu : backend_kind::process;
+  p.accelerator = j.value("accelerator", "");
+  p.uuid = j.value("uuid", "");
+  p.argv = j.at("argv").get<std::vector<std::string>>();
+  p.env = j.value("env", std::vector<std::string>{});
+  p.vcpus = whole(j, "vcpus", 0U);
+  p.memory_bytes = whole(j, "memory_bytes", std::uint64_t{0});
+  p.vcpus_max = whole(j, "vcpus_max", 0U);
+  p.memory_max_bytes = whole(j, "memory_max_bytes", std::uint64_t{0});
+  p.forwards = j.value("forwards", std::vector<std::string>{});
+  p.open_files = whole(j, "open_files", std::uint64_t{0});
+  p.lease = j.value("lease", "");
+  p.ready_text = j.value("ready_text", "");
+  p.uefi = j.value("uefi", false);
+  p.stop_timeout_ms = whole(j, "stop_timeout_ms", std::uint64_t{0});
+  p.guard_qmp = j.value("guard_qmp", false);
+  p.resumes = j.value("resumes", false);
+  p.suspends_with_host = j.value("suspends_with_host", false);
+  p.taps = j.value("taps", std::vector<std::string>{});
+  p.has_user_links = j.value("has_user_links", false);
+  p.nat_ports = j.value("nat_ports", std::vector<std::string>{});
+  if (const auto tpm = j.find("tpm"); tpm != j.end()) p.tpm = tpm_in(*tpm);
+  if (const auto warm = j.find("warm"); warm != j.end()) p.warm = warm_in(*warm);
+  p.presses_keys = j.value("presses_keys", false);
+  p.network_space = j.value("network_space", std::string{});
+  p.disks = j.value("disks", std::vector<std::string>{});
+  p.ports = j.value("ports", std::vector<std::string>{});
+  p.shape = j.value("shape", "");
+  p.incoming = j.value("incoming", false);
+  p.node = whole(j, "node", std::uint64_t{0});
+  p.arrives_as = whole(j, "arrives_as", std::uint64_t{0});
+  if (const auto copied = j.find("copied"); copied != j.end()) p.copied = copied_in(*copied);
+  if (p.argv.empty()) return tl::unexpected(malformed("no argv"));
+  return p;
+} catch (const json::exception& e) {
+  return tl::unexpected(malformed(e.what()));
+} catch (const std::out_of_range& e) {
+  return tl::unexpected(malformed(e.what()));
+}
+
+tl::expected<guard_state, error> decode_state(std::string_view text) try {
+  const json j = json::parse(text);
+  guard_state s;
+  const auto phase = by_name<guard_phase>(phase_names, j.at("phase").get<std::string>());
+  const auto by = by_name<ended_by>(ended_names, j.value("by", "itself"));
+  if (!phase || !by) return tl::unexpected(malformed("unknown phase or cause"));
+  s.phase = *phase;
+  s.by = *by;
+  s.guard_pid = whole(j, "guard_pid", std::uint64_t{0});
+  s.guard_start = whole(j, "guard_start", std::uint64_t{0});
+  s.pid = whole(j, "pid", std::uint64_t{0});
+  s.pid_start = whole(j, "pid_start", std::uint64_t{0});
+  s.boot = whole(j, "boot", std::uint64_t{0});
+  s.cgroup = j.value("cgroup", "");
+  s.limits = j.value("limits", "");
+  s.ready = j.value("ready", false);
+  s.trouble =
+      by_name<boot_trouble>(trouble_names, j.value("trouble", "")).value_or(boot_trouble::none);
+  s.stopping = j.value("stopping", false);
+  s.exit_code = whole(j, "exit_code", -1);
+  s.signal = whole(j, "signal", 0);
+  s.reason = j.value("reason", "");
+  s.finished = j.value("finished", false);
+  s.shutdown = j.value("shutdown", "");
+  s.halted = j.value("halted", false);
+  s.frozen = j.value("frozen", false);
+  s.pauses = j.value("pauses", false);
+  if (const auto kept = j.find("kept"); kept != j.end()) s.kept = kept_in(*kept);
+  s.copies_memory = j.value("copies_memory", false);
+  s.wish = j.value("wish", "");
+  s.copies = j.value("copies", "");
+  s.tpm_kept = j.value("tpm_kept", false);
+  s.tpm_trouble = j.value("tpm_trouble", "");
+  s.plugs = j.value("plugs", false);
+  s.closed = j.value("closed", false);
+  s.disks = j.value("disks", std::vector<std::string>{});
+  s.ports = j.value("ports", std::vector<std::string>{});
+  s.disks_reason = j.value("disks_reason", "");
+  s.moves = j.value("moves", false);
+  if (const auto memory = j.find("memory"); memory != j.end()) s.memory = memory_in(*memory);
+  s.move_try = whole(j, "move_try", std::uint64_t{0});
+  if (!j.value("move_failure", json{}).is_null()) s.move_failure = whole(j, "move_failure", 0U);
+  s.move_said = j.value("move_said", "");
+  s.wants_digest = j.value("wants_digest", false);
+  if (!j.value("still_ms", json{}).is_null()) s.still_ms = whole(j, "still_ms", std::uint64_t{0});
+  s.is_leaving = j.value("is_leaving", false);
+  s.is_arriving = j.value("is_arriving", false);
+  s.wants_locks = j.value("wants_locks", false);
+  return s;
+} catch (const json::exception& e) {
+  return tl::unexpected(malformed(e.what()));
+} catch (const std::out_of_range& e) {
+  return tl::unexpected(malformed(e.what()));
+}
+
+tl::expected<fitted_disks, error> decode_disks(std::string_view text) try {
+  const json j = json::parse(text);
+  fitted_disks f;
+  for (const auto& d : j.at("disks"))
+    f.disks.push_back({d.at("id").get<std::string>(), d.at("name").get<std::string>(),
+                       d.at("folder").get<std::string>(), d.at("lock").get<bool>(),
+                       d.value("unstamped", false)});
+  f.copied = copied_in(j.at("copied"));
+  return f;
+} catch (const json::exception& e) {
+  return tl::unexpected(malformed(e.what()));
+} catch (const std::out_of_range& e) {
+  return tl::unexpected(malformed(e.what()));
+}
+
+}  // namespace blixard::vm

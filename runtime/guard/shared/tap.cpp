@@ -1,0 +1,67 @@
+#include "runtime/guard/shared/tap.hpp"
+
+#include <fcntl.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <cstring>
+#include <thread>
+
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr int tries = 50;
+constexpr int between_ms = 10;
+
+tl::expected<unique_fd, error> open(const std::string& name, int most) {
+  unique_fd fd{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
+  if (!fd) return tl::unexpected(system_error("/dev/net/tun"));
+  ifreq request{};
+  std::strncpy(request.ifr_name, name.c_str(), IFNAMSIZ - 1);
+  request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
+  for (int i = 1; ::ioctl(fd.get(), TUNSETIFF, &request) != 0; ++i) {
+    if (errno != EBUSY || i == most) return tl::unexpected(system_error("link " + name));
+    ::poll(nullptr, 0, between_ms);
+  }
+  // A link without an owner is anybody's while no VM has it open.
+  if (::ioctl(fd.get(), TUNSETOWNER, static_cast<unsigned long>(::geteuid())) != 0 ||
+      ::ioctl(fd.get(), TUNSETPERSIST, 1) != 0)
+    return tl::unexpected(system_error("link " + name));
+  return fd;
+}
+
+}  // namespace
+
+std::string tap_name(std::string_view mac) { return "bxt" + hex_of(mac.substr(2)); }
+
+tl::expected<unique_fd, error> open_tap(const std::string& name) { return open(name, tries); }
+
+bool own_tap(const std::string& name) { return open(name, 1).has_value(); }
+
+bool remove_idle_tap(const std::string& name) {
+  const auto fd = open(name, 1);
+  return fd && ::ioctl(fd->get(), TUNSETPERSIST, 0) == 0;
+}
+
+tl::expected<unique_fd, error> open_tap(const std::string& name, const std::string& space) {
+  if (space.empty()) return open_tap(name);
+  tl::expected<unique_fd, error> out;
+  // There is no way back from there: a thread goes, and ends.
+  std::thread{[&] {
+    const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
+    if (there && ::setns(there.get(), CLONE_NEWNET) == 0)
+      out = open_tap(name);
+    else
+      out = tl::unexpected(system_error("the network of VMs, " + space));
+  }}.join();
+  return out;
+}
+
+}  // namespace blixard::vm

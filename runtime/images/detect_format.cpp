@@ -1,0 +1,99 @@
+#include "runtime/images/detect_format.hpp"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "messages/limits.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/images/cd.hpp"
+#include "runtime/images/files.hpp"
+#include "runtime/images/program.hpp"
+#include "runtime/vm/qemu/image.hpp"
+
+namespace blixard::images {
+namespace {
+
+constexpr std::uint64_t sector_bytes = 512;
+constexpr std::size_t head_bytes = 4 * limits::KiB;
+
+/// No disk begins with nothing but text: it is a page that says "not found", or a script.
+bool is_text(const std::string& head) {
+  return !head.empty() && std::ranges::none_of(head, [](char c) {
+    const auto byte = static_cast<unsigned char>(c);
+    return byte < 0x20 && c != '\n' && c != '\r' && c != '\t' && c != '\f' && c != '\x1b';
+  });
+}
+
+std::uint64_t big_endian(const std::string& bytes, std::size_t at) {
+  std::uint64_t value = 0;
+  for (std::size_t i = at; i < at + 8 && i < bytes.size(); ++i)
+    value = value << 8U | static_cast<unsigned char>(bytes[i]);
+  return value;
+}
+
+void rename_in(std::string& text, const std::string& path, const std::string& shown) {
+  for (auto at = text.find(path); at != std::string::npos; at = text.find(path, at + shown.size()))
+    text.replace(at, path.size(), shown);
+}
+
+tl::expected<image_facts, error> look(const std::string& path) {
+  struct stat info {};
+  if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(path));
+  if (!S_ISREG(info.st_mode))
+    return tl::unexpected(make_error(errc::invalid_argument, path + " is not a regular file"));
+  auto format = cd_in(path) ? std::string{"raw"} : vm::find_image_format(path);
+  if (!format) return tl::unexpected(format.error());
+  const auto head = read_file(path, head_bytes);
+  if (!head) return tl::unexpected(head.error());
+  if (*format == "raw") {
+    if (is_text(*head))
+      return tl::unexpected(make_error(errc::unsupported,
+                                       path + " is a text file, not a disk image",
+                                       "give a qcow2 or raw image of a disk"));
+    const auto size = static_cast<std::uint64_t>(info.st_size);
+    return image_facts{"raw", (size + sector_bytes - 1) / sector_bytes * sector_bytes};
+  }
+  if (auto alone = vm::check_named_files(path, {}); !alone) return tl::unexpected(alone.error());
+  constexpr std::size_t size_at = 24;
+  const auto size = big_endian(*head, size_at);
+  if (size == 0)
+    return tl::unexpected(make_error(errc::unsupported, path + " is an image of an empty disk"));
+  return image_facts{"qcow2", size};
+}
+
+}  // namespace
+
+tl::expected<image_facts, error> examine(const std::string& path, const std::string& shown) {
+  auto found = look(path);
+  if (!found) {
+    rename_in(found.error().message, path, shown);
+    rename_in(found.error().hint, path, shown);
+  }
+  return found;
+}
+
+tl::expected<void, error> check_whole(const std::string& path, const image_facts& facts,
+                                      const std::string& shown,
+                                      const std::function<bool()>& go_on) {
+  if (facts.format != "qcow2") return check_whole_cd(path, shown);
+  const auto damaged = [&] {
+    return tl::unexpected(make_error(errc::invalid_argument, shown + " is incomplete or damaged",
+                                     "copy or download it again, and compare its sha256"));
+  };
+  // QEMU takes an image that ends before its first table for an empty one.
+  constexpr std::size_t table_entries_at = 36;  // 4 bytes
+  constexpr std::size_t table_at = 40;
+  const auto head = read_file(path, head_bytes);
+  if (!head) return tl::unexpected(head.error());
+  const auto table_bytes = (big_endian(*head, table_entries_at) >> 32U) * 8;
+  if (const auto size = size_of(path);
+      table_bytes > size || big_endian(*head, table_at) > size - table_bytes)
+    return damaged();
+  constexpr int only_wastes_space = 3;
+  auto done = run_program({"qemu-img", "check", "-f", "qcow2", path}, go_on, only_wastes_space);
+  if (done || done.error().code != errc::internal) return done;
+  return damaged();
+}
+
+}  // namespace blixard::images

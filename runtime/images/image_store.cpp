@@ -1,0 +1,590 @@
+#include "runtime/images/image_store.hpp"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <ctime>
+#include <functional>
+#include <set>
+#include <utility>
+
+#include "messages/proto.hpp"
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/images/chunk.hpp"
+#include "runtime/images/program.hpp"
+
+namespace blixard::images {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::size_t copies_wanted = 2;
+constexpr int fetchers = 2;
+constexpr int makers = 2;
+constexpr auto fetch_again = 3s;
+constexpr std::size_t doublings_max = 7;
+constexpr auto gone_after = 10s;  // an image that the cluster does not know
+constexpr int ask_less_often = 10;
+constexpr std::int64_t temporary_s = 3600;
+constexpr std::uint64_t unpacked_to_file =
+    8;  // for an image and a disk of it, in sizes of its file
+
+pb::Answer refusal(errc code, std::string message) {
+  pb::Answer a;
+  a.set_error(static_cast<std::uint32_t>(code));
+  a.set_message(std::move(message));
+  return a;
+}
+
+bool is_there(const pb::Node& n) {
+  return n.state() != pb::NODE_DOWN && n.state() != pb::NODE_LEFT && n.state() != pb::NODE_JOINING;
+}
+
+std::string begin_of_unpacked() { return "raw-" + std::to_string(vm::boot_id_hash()) + "-"; }
+
+using nodes_there = std::map<std::uint64_t, const pb::Node*>;
+
+/// Of the nodes that have the file.
+bool is_first_there(const pb::ImageFile& file, const nodes_there& there, std::uint64_t node) {
+  const auto first =
+      std::ranges::find_if(file.nodes(), [&](auto holder) { return there.contains(holder); });
+  return first != file.nodes().end() && *first == node;
+}
+
+/// Who is next to have a copy: all nodes find the same one, and another one for each file.
+std::uint64_t rank(const std::string& hash, std::uint64_t node) {
+  return hash_text(hash + std::to_string(node));
+}
+
+/// pb::FileRead.map.
+pb::Answer map_of(int fd, std::uint64_t from, std::uint64_t total, node_id self) {
+  constexpr int extents_max = 1024;
+  pb::Answer a;
+  a.set_node(self.value());
+  auto& map = *a.mutable_piece();
+  map.set_total(total);
+  map.set_offset(from);
+  while (map.offset() < total && map.extents_size() < 2 * extents_max) {
+    const auto begin = ::lseek(fd, static_cast<off_t>(map.offset()), SEEK_DATA);
+    const auto end = begin < 0 ? begin : ::lseek(fd, begin, SEEK_HOLE);
+    if (end < 0 && errno != ENXIO)
+      return refusal(errc::internal, system_error("cannot read a snapshot").message);
+    map.set_offset(end < 0 ? total : static_cast<std::uint64_t>(end));
+    if (end < 0) break;
+    map.add_extents(static_cast<std::uint64_t>(begin));
+    map.add_extents(map.offset());
+  }
+  return a;
+}
+
+}  // namespace
+
+stock::stock(settings s)
+    : settings_(std::move(s)),
+      store_(settings_.data_dir),
+      jobs_(store_, settings_.self.value(),
+            {.propose = settings_.propose,
+             .look_up = settings_.look_up,
+             .snapshot = settings_.snapshot,
+             .copy_unplaced = std::bind_front(&stock::copy_unplaced, this),
+             .targets = settings_.targets,
+             .cluster = [this] { return cluster_.value(); },
+             .vouch = std::bind_front(&sound_files::vouch, &sound_)},
+            settings_.patience) {}
+
+stock::~stock() { stop(); }
+
+checked stock::start(cluster_id cluster) {
+  cluster_ = cluster;
+  if (auto started = store_.start(); !started) return started;
+  store_.clear_unfinished([uploads = jobs::begin_of_uploads()](std::string_view name) {
+    return name.starts_with(uploads) || name.starts_with(begin_of_unpacked());
+  });
+  owned_ = store_.owned_by(cluster.value());
+  for (auto& hash : store_.hashes())
+    if (!owned_.contains(hash)) found_.insert(std::move(hash));
+  const auto run = [this](const char* name, void (stock::*work)()) {
+    threads_.emplace_back([this, name, work] {
+      ::prctl(PR_SET_NAME, name);
+      (this->*work)();
+    });
+  };
+  for (int i = 0; i < fetchers; ++i) run("blixard-fetch", &stock::fetch_some);
+  for (int i = 0; i < makers; ++i) run("blixard-disks", &stock::make_some);
+  return {};
+}
+
+void stock::stop() {
+  {
+    const std::scoped_lock lock{mutex_};
+    stopping_ = true;
+  }
+  changed_.notify_all();
+  for (auto& t : threads_) t.join();
+  threads_.clear();
+  jobs_.stop();
+}
+
+// ------------------------------------------------------------------ questions
+
+pb::Answer stock::answer(const pb::Query& q) {
+  switch (q.q_case()) {
+    case pb::Query::kUpload:
+      return jobs_.upload(q.upload(), q.who());
+    case pb::Query::kJobStart:
+      return jobs_.start(q.job_start(), q.who());
+    case pb::Query::kJobShow:
+      return jobs_.show(q.job_show());
+    case pb::Query::kJobEnd:
+      return jobs_.end(q.job_end());
+    default:
+      return refusal(errc::unsupported, "this is not a question about images");
+  }
+}
+
+/// Data from `offset` on; what lies before its first byte is a hole, however far that goes. Who
+/// asks for what lies behind the end of a backup has read it.
+slice stock::read(const pb::FileRead& wanted, ref<buffer> memory) const {
+  const auto path = store_.path_of(wanted.hash());
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (const auto why = fd ? std::nullopt : jobs_.why_gone(wanted))
+    return to_slice(refusal(why->code, why->message));
+  if (!fd)
+    return to_slice(refusal(errc::not_found, "node " + to_string(settings_.self) + " has no file " +
+                                                 hex_of(wanted.hash()).substr(0, 12)));
+  piece_view piece{.total = size_of(path)};
+  if (wanted.map()) return to_slice(map_of(fd.get(), wanted.offset(), piece.total, settings_.self));
+  const std::uint64_t room = memory->capacity() - piece_head_max;
+  const auto end = wanted.offset() + std::min<std::uint64_t>(wanted.bytes(), room);
+  const auto data = ::lseek(fd.get(), static_cast<off_t>(wanted.offset()), SEEK_DATA);
+  piece.offset = data < 0 ? std::max(end, piece.total) : static_cast<std::uint64_t>(data);
+  if (piece.offset < end) {
+    auto* const to = reinterpret_cast<char*>(memory->data() + piece_head_max);
+    const auto n = ::pread(fd.get(), to, end - piece.offset, static_cast<off_t>(piece.offset));
+    if (n < 0)
+      return to_slice(refusal(errc::internal, system_error("cannot read " + path).message));
+    piece.data = {to, static_cast<std::size_t>(n)};
+  }
+  return answer_with(piece, settings_.self, std::move(memory));
+}
+
+void stock::was_read(const pb::FileRead& wanted) {
+  if (!store::is_of_backup(wanted.hash())) return;
+  if (!wanted.map()) jobs_.was_read(wanted);
+  constexpr std::int64_t again_s = 60;
+  const auto path = store_.path_of(wanted.hash());
+  struct stat info {};
+  if (::stat(path.c_str(), &info) != 0) return;
+  if (wanted.offset() >= static_cast<std::uint64_t>(info.st_size))
+    ::unlink(path.c_str());
+  else if (unix_time_ms() / 1000 - info.st_mtime > again_s)
+    store_.keep_backups();  // they are still of use
+}
+
+// ------------------------------------------------------------------ what the cluster knows
+
+void stock::learn(const std::vector<pb::Image>& images, const std::vector<pb::Node>& nodes,
+                  bool is_current) {
+  nodes_there there;
+  for (const auto& n : nodes)
+    if (is_there(n)) there.emplace(n.id(), &n);
+  const auto self = settings_.self.value();
+  std::map<std::string, known_file> known;
+  std::vector<std::string> missing;
+  std::set<std::string> passing;
+  for (const auto& image : images) {
+    if (image.passing() && is_first_there(image.files(0), there, self))
+      passing.insert(image.name());
+    for (int i = 0; i < image.files_size() + image.memory_files_size(); ++i) {
+      const bool is_memory = i >= image.files_size();
+      const auto& file = is_memory ? image.memory_files(i - image.files_size()) : image.files(i);
+      // A memory is of use where its disk is.
+      const auto& ranked_as = is_memory ? image.files(0).hash() : file.hash();
+      auto& k = known[file.hash()];
+      if (!k.name.empty()) continue;  // another image has the same one
+      k.is_memory = is_memory;
+      k.name = image.name();
+      k.bytes = file.bytes();
+      std::set<std::uint64_t> holders;
+      for (const auto node : file.nodes()) {
+        k.listed = k.listed || node == self;
+        const auto at = there.find(node);
+        if (at == there.end()) continue;
+        holders.insert(node);
+        const auto where = parse_endpoint(at->second->address());
+        if (node != self && where) k.places.push_back(*where);
+      }
+      if (image.passing() || holders.empty() || holders.size() >= copies_wanted ||
+          holders.contains(self))
+        continue;
+      const bool is_next = std::ranges::none_of(there, [&](const auto& other) {
+        return !holders.contains(other.first) &&
+               rank(ranked_as, other.first) < rank(ranked_as, self);
+      });
+      if (is_next && there.contains(self)) missing.push_back(file.hash());
+    }
+  }
+  {
+    const std::scoped_lock lock{mutex_};
+    known_ = std::move(known);
+    learned_ = clock::now();
+    is_current_ = is_current;
+    std::erase_if(damaged_, [this](const auto& hash) { return !known_.contains(hash); });
+    std::erase_if(passing_, [&](const auto& p) { return !passing.contains(p.first); });
+    for (const auto& name : passing) passing_.try_emplace(name, learned_ + settings_.passing_for);
+    if (const auto own = there.find(self); own != there.end())
+      incarnation_ = own->second->incarnation();
+    for (const auto& hash : missing) want(hash, false);
+  }
+  changed_.notify_all();
+}
+
+bool stock::is_curious() const {
+  const std::scoped_lock lock{mutex_};
+  return std::ranges::any_of(orders_, [this](const auto& o) {
+    return std::ranges::any_of(o->disks, [&](const auto& d) {
+      const bool may_give_up = d.format == vm::memory_format && learned_ <= o->since;
+      return o->needs(d) && (!known_.contains(d.hash) || (may_give_up && !store_.has(d.hash)));
+    });
+  });
+}
+
+std::optional<pb::Command> stock::news() {
+  const std::scoped_lock lock{mutex_};
+  pb::Command c;
+  auto& told = *c.mutable_image_files();
+  told.set_node(settings_.self.value());
+  told.set_incarnation(incarnation_);
+  for (const auto& [hash, file] : known_) {
+    const bool here = store_.has(hash);
+    if (here && !file.listed) told.add_here(hash);
+    if (!here && file.listed) told.add_gone(hash);
+  }
+  if (incarnation_ == 0) return std::nullopt;
+  const auto now = clock::now();
+  for (auto& [name, ask] : passing_) {
+    if (ask > now) continue;
+    told.add_passing(name);
+    ask = now + ask_less_often * settings_.passing_for;
+  }
+  if (told.here().empty() && told.gone().empty() && told.passing().empty()) return std::nullopt;
+  return c;
+}
+
+// ------------------------------------------------------------------ files from other nodes
+
+/// With the mutex held.
+void stock::want(const std::string& hash, bool urgent) {
+  if (store_.has(hash)) return;
+  auto& f = wanted_[hash];
+  if (urgent && !f.urgent) f.not_before = {};
+  f.urgent = f.urgent || urgent;
+}
+
+std::optional<std::string> stock::next_to_fetch() {
+  const std::string* best = nullptr;
+  const auto now = clock::now();
+  for (const auto& [hash, f] : wanted_) {
+    const auto known = known_.find(hash);
+    if (f.running || f.not_before > now || known == known_.end() || known->second.places.empty())
+      continue;
+    if (best == nullptr || (f.urgent && !wanted_.at(*best).urgent)) best = &hash;
+  }
+  return best == nullptr ? std::nullopt : std::optional{*best};
+}
+
+void stock::fetch_some() {
+  std::unique_lock lock{mutex_};
+  while (!stopping_) {
+    const auto hash = next_to_fetch();
+    if (const auto memory = hash ? std::nullopt : next_to_check()) {
+      lock.unlock();
+      check_memory(*memory);
+      lock.lock();
+      continue;
+    }
+    if (!hash) {
+      changed_.wait_for(lock, 1s);
+      continue;
+    }
+    wanted_[*hash].running = true;
+    lock.unlock();
+    fetch_one(*hash);
+    lock.lock();
+    changed_.notify_all();
+  }
+}
+
+void stock::fetch_one(const std::string& hash) {
+  fetch_source from{.hash = hash, .cluster = cluster_, .tls = settings_.tls};
+  std::string name;
+  bool is_memory = false;
+  {
+    const std::scoped_lock lock{mutex_};
+    const auto known = known_.find(hash);
+    if (known == known_.end()) {  // the image was deleted just now
+      wanted_.erase(hash);
+      return;
+    }
+    from.bytes = known->second.bytes;
+    from.nodes = known->second.places;
+    name = known->second.name;
+    is_memory = known->second.is_memory;
+    // The file of the one that was asked first may be damaged.
+    if (!from.nodes.empty()) {
+      const auto first = static_cast<std::ptrdiff_t>(wanted_[hash].failures % from.nodes.size());
+      std::rotate(from.nodes.begin(), from.nodes.begin() + first, from.nodes.end());
+    }
+  }
+  const auto path = store_.temporary("fetch", hex_of(hash));
+  const auto progress = [&](std::uint64_t done) {
+    const std::scoped_lock lock{mutex_};
+    wanted_[hash].done = done;
+    return !stopping_ && has_room(store_.directory(), 0).has_value();
+  };
+  auto done = has_room(store_.directory(), 0)
+                  .and_then([&] { return fetch(from, path, progress); })
+                  .and_then([&] { return store_.place(path, hash); });
+  if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
+  if (!done && done.error().code == errc::disk_full) ::unlink(path.c_str());
+  if (done && is_memory) sound_.vouch(hash);
+  const std::scoped_lock lock{mutex_};
+  if (done) {
+    wanted_.erase(hash);
+    damaged_.erase(hash);
+    if (settings_.log) settings_.log("info", "has image " + name + " now");
+    return;
+  }
+  auto& f = wanted_[hash];
+  f.running = false;
+  // Nobody waits for a memory once all of its nodes have been tried, and each try may be all of it.
+  const auto doublings = is_memory ? std::min(f.failures, doublings_max) : 0;
+  const bool has_untried = is_memory && f.failures + 1 < from.nodes.size();
+  f.not_before = clock::now() + (has_untried ? 0s : fetch_again * (1 << doublings));
+  if (++f.failures > doublings_max && is_memory)
+    f.not_before = clock::time_point::max();  // until a VM wants it
+  if (f.why != done.error().message && !stopping_ && settings_.log)
+    settings_.log("warn", "cannot fetch image " + name + ": " + done.error().message);
+  f.why = done.error().message;
+}
+
+// ------------------------------------------------------------------ disks
+
+void stock::make_disks(std::vector<vm::disk_base> disks, std::function<void(vm::disks_made)> tell) {
+  {
+    const std::scoped_lock lock{mutex_};
+    for (const auto& o : orders_)
+      if (o->disks.front().disk == disks.front().disk) {  // it was stopped and started meanwhile
+        o->tell = std::move(tell);
+        return;
+      }
+    for (const auto& d : disks) {
+      want(d.hash, true);
+      const auto f = wanted_.find(d.hash);
+      const auto waits_for_it = [&](const auto& o) {
+        return std::ranges::find(o->disks, d.hash, &vm::disk_base::hash) != o->disks.end();
+      };
+      if (d.format != vm::memory_format || f == wanted_.end() ||
+          std::ranges::any_of(orders_, waits_for_it))
+        continue;
+      f->second.failures = 0;  // earlier ones say nothing of now
+      f->second.not_before = {};
+    }
+    orders_.push_back(
+        std::make_shared<order>(order{std::move(disks), std::move(tell), clock::now()}));
+  }
+  changed_.notify_all();
+}
+
+std::shared_ptr<stock::order> stock::next_order() {
+  for (const auto& o : orders_) {
+    if (o->running) continue;
+    give_up_memory(*o);
+    if (std::ranges::all_of(o->disks,
+                            [&](const auto& d) { return !o->needs(d) || store_.has(d.hash); }))
+      return o;
+  }
+  return nullptr;
+}
+
+void stock::make_some() {
+  std::unique_lock lock{mutex_};
+  while (!stopping_) {
+    const auto o = next_order();
+    if (!o) {
+      changed_.wait(lock);
+      continue;
+    }
+    o->running = true;
+    lock.unlock();
+    if (!has_sound_memory(*o)) {
+      lock.lock();
+      o->running = false;
+      changed_.notify_all();
+      continue;
+    }
+    checked done;
+    for (const auto& disk : o->disks)
+      if (done) done = make(disk);
+    lock.lock();
+    std::erase(orders_, o);
+    if (stopping_) return;
+    const auto tell = o->tell;
+    lock.unlock();
+    tell({.ended = true,
+          .failure = done ? error{.code = errc::ok} : done.error(),
+          .memory_failure = o->memory_failure});
+    lock.lock();
+  }
+}
+
+checked stock::make(const vm::disk_base& disk) const {
+  if (disk.format == vm::medium_format || disk.format == vm::memory_format) return {};
+  const auto path = store_.temporary("making", disk.disk);
+  const auto go_on = [this](std::uint64_t) {
+    return !stopping_.load() && has_room(store_.directory(), 0).has_value();
+  };
+  auto done = has_room(store_.directory(), 0).and_then([&] { return fill(disk, path, go_on); });
+  if (done && size_of(path) < disk.bytes &&
+      ::truncate(path.c_str(), static_cast<off_t>(disk.bytes)) != 0)
+    done = tl::unexpected(system_error("cannot set the size of " + path));
+  if (done) done = sync_path(path);
+  if (auto room = has_room(store_.directory(), 0); !done && !room) done = room;
+  const auto made = vm::path_of_made_disk(settings_.data_dir, disk.disk);
+  if (done && ::rename(path.c_str(), made.c_str()) != 0)
+    done = tl::unexpected(system_error("cannot rename " + path));
+  if (!done) ::unlink(path.c_str());
+  return done;
+}
+
+/// A qcow2 image is unpacked once for all disks that are made of it, as long as they come within
+/// the hour that such a file stays; or each time, where there is little space.
+checked stock::fill(const vm::disk_base& disk, const std::string& path,
+                    const progress_fn& progress) const {
+  const auto image = store_.path_of(disk.hash);
+  const auto go_on = [&] { return progress(0); };
+  const auto copy = [&](const std::string& from) { return copy_file(from, path, progress); };
+  const auto unpack = [&](const std::string& to) {
+    return run_program({"qemu-img", "convert", "-f", "qcow2", "-O", "raw", "-W", image, to}, go_on);
+  };
+  if (disk.format != "qcow2") return copy(image);
+  // After the host's end nobody knows how much of it is on the disk: then it has another name.
+  const auto raw = store_.directory() + "/" + begin_of_unpacked() + hex_of(disk.hash);
+  const auto copy_raw = [&]() -> checked {
+    auto copied = copy(raw);
+    if (copied || stopping_.load()) return copied;
+    if (!go_on() && has_room(store_.directory(), 0)) return copied;  // it was cancelled
+    ::unlink(raw.c_str());  // there may be room for one of the two
+    return unpack(path);
+  };
+  if (::utimensat(AT_FDCWD, raw.c_str(), nullptr, 0) == 0) return copy_raw();
+  if (!has_room(store_.directory(), unpacked_to_file * size_of(image))) return unpack(path);
+  if (auto unpacked = unpack(path); !unpacked) return unpacked;
+  if (::rename(path.c_str(), raw.c_str()) != 0)
+    return tl::unexpected(system_error("cannot rename " + path));
+  return copy_raw();
+}
+
+std::string stock::how_far(const order& o) const {
+  for (const auto& d : o.disks) {
+    if (!o.needs(d) || store_.has(d.hash)) continue;
+    const auto known = known_.find(d.hash);
+    if (known == known_.end()) return "looks for its image";
+    const auto& [name, bytes, is_memory, listed, places] = known->second;
+    if (places.empty()) return "waits for image " + name + ": no node that has it is up";
+    const auto f = wanted_.find(d.hash);
+    if (f != wanted_.end() && !f->second.why.empty() && !f->second.running)
+      return "cannot fetch image " + name + ": " + f->second.why;
+    const auto percent = f == wanted_.end() || bytes == 0 ? 0 : f->second.done * 10 / bytes * 10;
+    return (is_memory ? "fetches the memory of " : "fetches image ") + name + ": " +
+           std::to_string(percent) + " %";
+  }
+  if (o.disks.front().format == vm::memory_format) return "its memory file is being checked";
+  return o.disks.front().format == vm::medium_format ? "" : "its disk is being made from its image";
+}
+
+bool stock::is_hopeless(const order& o) const {
+  const auto now = clock::now();
+  return !o.running && now - o.since > gone_after && learned_ > o.since + gone_after / 2 &&
+         std::ranges::any_of(o.disks, [this](const auto& d) {
+           return d.format != vm::memory_format && !known_.contains(d.hash) && !store_.has(d.hash);
+         });
+}
+
+void stock::tick() {
+  jobs_.tidy();
+  std::vector<std::pair<std::function<void(vm::disks_made)>, vm::disks_made>> news;
+  std::vector<std::string> useless;
+  {
+    const std::scoped_lock lock{mutex_};
+    std::erase_if(orders_, [&](const auto& o) {
+      if (!is_hopeless(*o)) {
+        for (const auto& d : o->disks) want(d.hash, true);
+        news.emplace_back(o->tell, vm::disks_made{.how_far = how_far(*o)});
+        return false;
+      }
+      news.emplace_back(
+          o->tell, vm::disks_made{.ended = true,
+                                  .failure = make_error(errc::not_found, "its image is gone")});
+      return true;
+    });
+    useless = forget_unnamed();
+  }
+  for (const auto& [tell, what] : news) tell(what);
+  for (const auto& path : useless) ::unlink(path.c_str());  // may take a while
+  store_.tidy(temporary_s);
+  note_owned();
+}
+
+/// For the next process, which may find that their images have been deleted meanwhile.
+void stock::note_owned() {
+  std::set<std::string> owned;
+  for (auto& hash : store_.hashes()) owned.insert(std::move(hash));
+  {
+    const std::scoped_lock lock{mutex_};
+    for (const auto& hash : found_) owned.erase(hash);
+  }
+  if (owned != owned_ && store_.note_owned(cluster_.value(), owned)) owned_ = std::move(owned);
+}
+
+/// Files that no image has named for a while: a job may be about to name one. What is not known to
+/// be this cluster's stays: the cluster may have been made anew of a state that does not know it.
+std::vector<std::string> stock::forget_unnamed() {
+  std::vector<std::string> out;
+  const auto now = clock::now();
+  if (!is_current_) return out;
+  std::erase_if(wanted_, [this](const auto& f) {
+    return !f.second.running && !known_.contains(f.first) && !f.second.urgent;
+  });
+  for (const auto& hash : store_.hashes()) {
+    if (known_.contains(hash)) {
+      unnamed_.erase(hash);
+      found_.erase(hash);
+      continue;
+    }
+    const auto [since, is_new] = unnamed_.try_emplace(hash, now);
+    if (found_.contains(hash)) {
+      if (is_new && settings_.log)
+        settings_.log("warn", "no image uses the file " + store_.path_of(hash) +
+                                  ": delete it by hand, or see `help image add`");
+      continue;
+    }
+    const bool in_use = std::ranges::any_of(orders_, [&](const auto& o) {
+      return std::ranges::find(o->disks, hash, &vm::disk_base::hash) != o->disks.end();
+    });
+    if (now - since->second < settings_.forget_after || in_use) continue;
+    out.push_back(store_.path_of(hash));
+    unnamed_.erase(hash);
+  }
+  return out;
+}
+
+}  // namespace blixard::images

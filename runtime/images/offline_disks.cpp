@@ -1,0 +1,117 @@
+// The disks of a VM that is on no node, or is stopped on another one, for a snapshot or a backup.
+// No supervisor here has the VM, so each disk is copied from what a start would begin with:
+//
+//   it has been used    its file on this node, which has a good copy
+//   it has a base       the file of that image, which is fetched if it is not here
+//   else                nothing: it is empty
+//
+// Nothing is locked, and the VM gets no node. Only a start writes to its disks, and a start is in
+// the log first: who finds the VM unchanged afterwards has copied disks that stood still (jobs).
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <thread>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/images/image_store.hpp"
+#include "runtime/vm/host/snapshot_readiness.hpp"
+
+namespace blixard::images {
+namespace {
+
+constexpr std::chrono::seconds base_patience{10};  // with an image that cannot be had
+constexpr std::chrono::milliseconds base_look_again{50};
+
+tl::unexpected<error> vm_error(errc code, const pb::Vm& vm, const std::string& what,
+                               std::string hint = {}) {
+  return tl::unexpected(make_error(code, "VM '" + vm.spec().name() + "' " + what, std::move(hint)));
+}
+
+tl::unexpected<error> vm_error(const pb::Vm& vm, const error& e) {
+  return vm_error(e.code, vm, e.message, e.hint);
+}
+
+checked can_be_copied(const pb::Vm& vm, node_id here) {
+  if (const auto kind = vm::check_kind_of_disks(vm); !kind) return vm_error(vm, kind.error());
+  if (vm.disks().empty())  // of the first release, which did not note where they are
+    return vm_error(errc::invalid_state, vm,
+                    "is on no node, and the place of its disk is not known",
+                    "its next start gives it a node");
+  if (is_unsure_of_copies(vm))
+    return vm_error(errc::invalid_state, vm, "has copies of its disk, and any may be the newest",
+                    "its next start finds that out");
+  const auto is_elsewhere = [&](const pb::Disk& disk) {
+    return disk.copies().empty() ? !disk.format().empty() : !is_good_on(disk.copies(), here);
+  };
+  if (std::ranges::any_of(vm.disks(), is_elsewhere))
+    return vm_error(errc::invalid_state, vm, "has no good copy of its disks on this node",
+                    "it may be moving: try again");
+  return {};
+}
+
+}  // namespace
+
+tl::expected<vm::snapshot_facts, error> stock::copy_unplaced(const pb::Vm& vm,
+                                                             const std::string& target,
+                                                             const progress_of_disk& progress) {
+  if (auto can = can_be_copied(vm, settings_.self); !can) return tl::unexpected(can.error());
+  const auto files = vm::files_of(vm, cluster_);
+  if (const auto stamps = vm::check_stamps(vm, files, settings_.data_dir, settings_.self); !stamps)
+    return vm_error(vm, stamps.error());
+  auto disks = files.attached;
+  disks.insert(disks.begin(), {.id = files.own_disk,
+                               .bytes = vm.spec().disk_bytes(),
+                               .written = files.written != vm::vm_files::place::none});
+  vm::snapshot_facts facts{.vm = vm.id()};
+  checked done;
+  for (const auto& disk : disks) {
+    const auto copy = target + "-" + std::to_string(facts.disks.size());
+    const auto file = settings_.data_dir + "/disks/" + disk.id + "/data";
+    const auto base = std::ranges::find(files.bases, disk.id, &vm::disk_base::disk);
+    std::error_code unknown;
+    if (std::filesystem::exists(file, unknown))
+      done = copy_file(file, copy, progress(disk.bytes));
+    else if (disk.written)
+      done = vm_error(errc::invalid_state, vm,
+                      "has a disk whose file is missing on this node: " + file);
+    else if (base != files.bases.end())
+      done = copy_base(vm, *base, copy, progress(disk.bytes));
+    else
+      done = make_empty(copy, disk.bytes);
+    const auto bytes = std::max(size_of(copy), disk.bytes);
+    if (done && ::truncate(copy.c_str(), static_cast<off_t>(bytes)) != 0)
+      done = tl::unexpected(system_error("cannot set the size of " + copy));
+    facts.disks.push_back({disk.name, bytes, copy});
+    if (!done) break;
+  }
+  if (done) return facts;
+  for (const auto& disk : facts.disks) ::unlink(disk.file.c_str());
+  return tl::unexpected(done.error());
+}
+
+checked stock::copy_base(const pb::Vm& vm, const vm::disk_base& disk, const std::string& path,
+                         const progress_fn& progress) {
+  const order wanted{{disk}, nullptr, clock::now()};
+  for (; !store_.has(disk.hash); std::this_thread::sleep_for(base_look_again)) {
+    const bool goes_on = progress(0);
+    const std::scoped_lock lock{mutex_};
+    want(disk.hash, true);
+    changed_.notify_all();
+    const auto known = known_.find(disk.hash);
+    const auto fetch = wanted_.find(disk.hash);
+    const bool is_stuck = known == known_.end() || known->second.places.empty() ||
+                          (fetch != wanted_.end() && !fetch->second.why.empty());
+    const bool comes = fetch == wanted_.end() || fetch->second.running;
+    const bool gives_up = is_stuck && !comes && clock::now() - wanted.since > base_patience;
+    if (goes_on && !gives_up) continue;
+    if (fetch != wanted_.end()) fetch->second.urgent = false;  // who else waits says so again
+    if (gives_up) return vm_error(errc::unavailable, vm, how_far(wanted), "see `image list`");
+    return vm_error(errc::cancelled, vm, "has an image that was not fetched");
+  }
+  return fill(disk, path, progress);
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,64 @@
+#include "runtime/images/verified_files.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace blixard::images {
+namespace {
+
+constexpr std::chrono::hours trusted_for{1};
+
+}  // namespace
+
+std::optional<sound_files::stamp> sound_files::stamp_of(const std::string& hash) const {
+  struct stat info {};
+  if (::stat(files_.path_of(hash).c_str(), &info) != 0) return std::nullopt;
+  return stamp{.inode = info.st_ino,
+               .bytes = info.st_size,
+               .changed_ns = info.st_ctim.tv_sec * 1'000'000'000 + info.st_ctim.tv_nsec};
+}
+
+bool sound_files::is_known(const std::string& hash, const stamp& as) {
+  const std::scoped_lock lock{mutex_};
+  const auto now = clock::now();
+  std::erase_if(known_, [&](const auto& one) { return now - one.second.when > trusted_for; });
+  const auto it = known_.find(hash);
+  return it != known_.end() && it->second.as == as;
+}
+
+void sound_files::remember(const std::string& hash, const stamp& as) {
+  const std::scoped_lock lock{mutex_};
+  known_[hash] = {as, clock::now()};
+}
+
+void sound_files::vouch(const std::string& hash) {
+  if (const auto as = stamp_of(hash)) remember(hash, *as);
+}
+
+bool sound_files::take_turn(const std::string& hash) {
+  const std::scoped_lock lock{mutex_};
+  const auto now = clock::now();
+  const auto it = known_.find(hash);
+  if (it != known_.end() && now - it->second.when <= trusted_for) return false;
+  known_[hash] = {{}, now};  // of no file
+  return true;
+}
+
+sound_files::verdict sound_files::check(const std::string& hash, const progress_fn& progress) {
+  if (const auto as = stamp_of(hash); as && is_known(hash, *as)) return verdict::sound;
+  const std::scoped_lock lock{reading_};
+  const auto as = stamp_of(hash);
+  if (!as) return verdict::missing;
+  if (is_known(hash, *as)) return verdict::sound;
+  const auto path = files_.path_of(hash);
+  const auto found = hash_file(path, progress);
+  if (found && *found == hash) {
+    remember(hash, *as);
+    return verdict::sound;
+  }
+  if (!found) return verdict::missing;  // such as for want of descriptors: nothing is known of it
+  ::unlink(path.c_str());
+  return verdict::damaged;
+}
+
+}  // namespace blixard::images

@@ -1,0 +1,102 @@
+#include "runtime/imports/allowed_files.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/imports/text.hpp"
+
+namespace blixard::imports {
+namespace {
+
+/// A pipe must not keep it waiting.
+unique_fd open_for_reading(const std::string& path) {
+  return unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)};
+}
+
+bool has_data(const struct stat& info) { return S_ISREG(info.st_mode) || S_ISBLK(info.st_mode); }
+
+}  // namespace
+
+tl::expected<stretch, error> whole_file(const std::string& path) {
+  const auto shown = as_utf8(path, 400);
+  struct stat info {};
+  if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error(shown));
+  if (!has_data(info))
+    return tl::unexpected(make_error(errc::invalid_argument, shown + " is not a regular file"));
+  const auto fd = open_for_reading(path);
+  const auto size = fd ? ::lseek(fd.get(), 0, SEEK_END) : -1;
+  if (size < 0) return tl::unexpected(system_error(shown));
+  if (size == 0) return tl::unexpected(make_error(errc::invalid_argument, shown + " is empty"));
+  return stretch{shown, path, 0, static_cast<std::uint64_t>(size)};
+}
+
+readable open_stretch(const stretch& s) {
+  const auto fd = std::make_shared<unique_fd>(open_for_reading(s.path));
+  return {s.bytes, [fd, begin = s.offset, all = s.bytes](std::uint64_t at, std::size_t bytes) {
+            if (at >= all) return std::string{};
+            std::string out(std::min<std::uint64_t>(bytes, all - at), '\0');
+            const auto n =
+                ::pread(fd->get(), out.data(), out.size(), static_cast<off_t>(begin + at));
+            out.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+            return out;
+          }};
+}
+
+bool is_in_use(const std::string& path) {
+  constexpr off_t may_write = 101;  // the byte that QEMU locks for that
+  const auto fd = open_for_reading(path);
+  struct flock asked {};
+  asked.l_type = F_WRLCK;
+  asked.l_whence = SEEK_SET;
+  asked.l_start = may_write;
+  asked.l_len = 1;
+  return fd && ::fcntl(fd.get(), F_OFD_GETLK, &asked) == 0 && asked.l_type != F_UNLCK;
+}
+
+std::optional<stretch> shelf::in_archive(std::string_view name) const {
+  for (const auto& member : members_)
+    if (base_name(member.name) == base_name(name) && member.bytes != 0)
+      return stretch{as_utf8(base_name(name)), archive_, member.offset, member.bytes};
+  return std::nullopt;
+}
+
+std::string shelf::path_of(std::string name) const {
+  constexpr std::size_t parts_max = 16;
+  const std::string last{base_name(name)};
+  if (last.empty() || last.starts_with('.') || name.find('\0') != std::string::npos) return {};
+  struct stat info {};
+  std::ranges::replace(name, '\\', '/');
+  std::vector<std::string> ends;  // the longest first
+  const auto parts = split(name, '/');
+  for (auto part = parts.rbegin();
+       part != parts.rend() && !part->starts_with('.') && ends.size() < parts_max; ++part)
+    ends.insert(ends.begin(), "/" + std::string{*part} + (ends.empty() ? "" : ends.front()));
+  for (const auto& end : ends)
+    for (const auto& folder : named_)
+      if (auto path = folder + end; ::stat(path.c_str(), &info) == 0 && has_data(info)) return path;
+  const auto path = beside_ + last;
+  return ::lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) ? path : std::string{};
+}
+
+tl::expected<stretch, error> shelf::find(const std::vector<std::string>& names) const {
+  for (const auto& name : names) {
+    if (auto member = in_archive(name)) return *member;
+    if (const auto path = archive_.empty() ? path_of(name) : ""; !path.empty())
+      return whole_file(path);
+  }
+  const auto what = "'" + as_utf8(names.empty() ? "" : names.front()) + "'";
+  if (!archive_.empty())
+    return tl::unexpected(make_error(errc::not_found, what + " is not in the archive"));
+  return tl::unexpected(make_error(
+      errc::not_found,
+      what + " is not beside the descriptor" + (named_.empty() ? "" : ", nor in --files"),
+      "its paths and links are not followed: name the file's folder with --files"));
+}
+
+}  // namespace blixard::imports

@@ -1,0 +1,245 @@
+#include "runtime/net/tls/authority.hpp"
+
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include <array>
+#include <memory>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::net {
+namespace {
+
+using owned_bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
+using owned_key = std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)>;
+using owned_certificate = std::unique_ptr<X509, decltype(&X509_free)>;
+
+tl::unexpected<error> unusable(std::string why) {
+  ERR_clear_error();
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(why)));
+}
+
+owned_bio reader_of(std::string_view text) {
+  return {BIO_new_mem_buf(text.empty() ? "" : text.data(), static_cast<int>(text.size())),
+          BIO_free};
+}
+
+template <class Write>  // int(BIO*)
+std::string written_by(const Write& write) {
+  const owned_bio bio{BIO_new(BIO_s_mem()), BIO_free};
+  CHECK(bio && write(bio.get()) == 1);
+  char* bytes = nullptr;
+  const auto size = BIO_get_mem_data(bio.get(), &bytes);
+  return {bytes, static_cast<std::size_t>(size)};
+}
+
+std::string pem_of(const X509* certificate) {
+  return written_by([&](BIO* to) { return PEM_write_bio_X509(to, certificate); });
+}
+
+std::string pem_of(const EVP_PKEY* key) {
+  return written_by([&](BIO* to) {
+    return PEM_write_bio_PrivateKey(to, key, nullptr, nullptr, 0, nullptr, nullptr);
+  });
+}
+
+std::string der_of(const EVP_PKEY* key) {
+  return written_by([&](BIO* to) { return i2d_PUBKEY_bio(to, key); });
+}
+
+/// Null: there is none.
+owned_key key_in(std::string_view text) {
+  const auto no_pass_phrase = [](char*, int, int, void*) { return -1; };
+  owned_key out{PEM_read_bio_PrivateKey(reader_of(text).get(), nullptr, no_pass_phrase, nullptr),
+                EVP_PKEY_free};
+  ERR_clear_error();
+  return out;
+}
+
+std::vector<owned_certificate> all_in(std::string_view text) {
+  const auto bio = reader_of(text);
+  std::vector<owned_certificate> out;
+  while (auto* one = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr))
+    out.emplace_back(one, X509_free);
+  ERR_clear_error();
+  return out;
+}
+
+bool is_p256(const EVP_PKEY* key) {
+  std::array<char, 32> group{};
+  return EVP_PKEY_get_group_name(key, group.data(), group.size(), nullptr) == 1 &&
+         std::string_view{group.data()} == "prime256v1";
+}
+
+struct holder {
+  std::string name;
+  EVP_PKEY* key = nullptr;
+  std::vector<std::pair<int, std::string>> extensions;
+};
+
+holder as_authority(EVP_PKEY* key) {
+  return {"blixard cluster " + hex_of(hash_of_key(der_of(key)).substr(0, 8)),
+          key,
+          {{NID_basic_constraints, "critical,CA:TRUE"}, {NID_key_usage, "critical,keyCertSign"}}};
+}
+
+holder as_node(node_id node, EVP_PKEY* key) {
+  return {"blixard node " + to_string(node),
+          key,
+          {{NID_basic_constraints, "critical,CA:FALSE"},
+           {NID_key_usage, "critical,digitalSignature"},
+           {NID_ext_key_usage, "serverAuth,clientAuth"},
+           {NID_subject_alt_name, "URI:blixard://node/" + to_string(node)}}};
+}
+
+/// `issuer`: null where it signs for itself.
+tl::expected<std::string, error> signed_for(holder who, X509* issuer, EVP_PKEY* with) {
+  const owned_certificate made{X509_new(), X509_free};
+  auto* c = made.get();
+  if (issuer == nullptr) issuer = c;
+  const auto* name = reinterpret_cast<const unsigned char*>(who.name.c_str());
+  bool ok = X509_set_version(c, X509_VERSION_3) == 1 &&
+            ASN1_INTEGER_set_uint64(X509_get_serialNumber(c), random_bits() | 1U) == 1 &&
+            ASN1_TIME_set_string_X509(X509_getm_notBefore(c), "19700101000000Z") == 1 &&
+            ASN1_TIME_set_string_X509(X509_getm_notAfter(c), "99991231235959Z") == 1 &&
+            X509_NAME_add_entry_by_txt(X509_get_subject_name(c), "CN", MBSTRING_ASC, name, -1, -1,
+                                       0) == 1 &&
+            X509_set_issuer_name(c, X509_get_subject_name(issuer)) == 1 &&
+            X509_set_pubkey(c, who.key) == 1;
+  who.extensions.emplace_back(NID_subject_key_identifier, "hash");
+  if (issuer != c) who.extensions.emplace_back(NID_authority_key_identifier, "keyid");
+  X509V3_CTX context{};
+  X509V3_set_ctx(&context, issuer, c, nullptr, nullptr, 0);
+  for (const auto& [kind, value] : who.extensions) {
+    auto* extension = X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str());
+    ok = ok && extension != nullptr && X509_add_ext(c, extension, -1) == 1;
+    X509_EXTENSION_free(extension);
+  }
+  if (!ok || X509_sign(c, with, EVP_sha256()) <= 0)
+    return unusable("OpenSSL cannot sign a certificate for " + who.name);
+  return pem_of(c);
+}
+
+/// With the chain of `by` behind it.
+tl::expected<std::string, error> signed_by(const authority& by, holder who) {
+  const auto key = key_in(by.key);
+  const auto chain = all_in(by.chain);
+  if (!key || chain.empty()) return unusable("the authority's key or certificate is damaged");
+  return signed_for(std::move(who), chain.front().get(), key.get()).map([&](const auto& own) {
+    return own + by.chain;
+  });
+}
+
+}  // namespace
+
+std::string new_key() {
+  const owned_key key{EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"), EVP_PKEY_free};
+  CHECK(key != nullptr);
+  return pem_of(key.get());
+}
+
+tl::expected<std::string, error> public_half(std::string_view key) {
+  const auto whole = key_in(key);
+  if (!whole) return unusable("it holds no private key");
+  return der_of(whole.get());
+}
+
+std::string hash_of_key(std::string_view public_key) {
+  sha256 hash;
+  hash.add(public_key);
+  return hash.end();
+}
+
+std::vector<std::string> certificates_in(std::string_view text) {
+  const auto all = all_in(text);
+  std::vector<std::string> out;
+  out.reserve(all.size());
+  for (const auto& one : all) out.push_back(pem_of(one.get()));
+  return out;
+}
+
+std::vector<std::string> authorities_in(std::string_view text) {
+  const auto all = all_in(text);
+  std::vector<std::string> out;
+  out.reserve(all.size());
+  for (const auto& one : all) out.push_back(key_of(one.get()).substr(0, word::part_bytes));
+  return out;
+}
+
+tl::expected<authority, error> authority::first(const std::string& key) {
+  const auto own = key_in(key);
+  if (!own) return unusable("an authority needs a private key");
+  return signed_for(as_authority(own.get()), nullptr, own.get()).map([&](const auto& alone) {
+    return authority{key, alone};
+  });
+}
+
+tl::expected<authority, error> authority::next(const std::string& its_key) const {
+  const auto own = key_in(its_key);
+  if (!own) return unusable("an authority needs a private key");
+  return signed_by(*this, as_authority(own.get())).map([&](const auto& longer) {
+    return authority{its_key, longer};
+  });
+}
+
+tl::expected<authority, error> authority::parse(std::string_view text) {
+  const auto key = key_in(text);
+  const auto all = all_in(text);
+  if (!key || all.empty() || X509_check_private_key(all.front().get(), key.get()) != 1)
+    return unusable("it does not hold an authority's key and certificate");
+  authority out{pem_of(key.get()), {}};
+  for (const auto& one : all) out.chain += pem_of(one.get());
+  return out;
+}
+
+tl::expected<std::string, error> authority::certify(node_id node,
+                                                    std::string_view public_key) const {
+  const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
+  // In another encoding it would have another hash than the one that the state notes.
+  if (!its || !is_p256(its.get()) || der_of(its.get()) != public_key)
+    return unusable("a node needs a public key of the kind ECDSA P-256");
+  return signed_by(*this, as_node(node, its.get()));
+}
+
+tl::expected<std::string, error> authority::certify_host(const std::vector<std::string>& names,
+                                                         std::string_view public_key) const {
+  const owned_key its{d2i_PUBKEY_bio(reader_of(public_key).get(), nullptr), EVP_PKEY_free};
+  if (!its) return unusable("a host needs a public key");
+  std::string all;
+  for (const auto& name : names) {
+    const bool is_address = name.find(':') != std::string::npos ||
+                            name.find_first_not_of("0123456789.") == std::string::npos;
+    all += (all.empty() ? "" : ",") + std::string(is_address ? "IP:" : "DNS:") + name;
+  }
+  return signed_by(*this, {"blixard host",
+                           its.get(),
+                           {{NID_basic_constraints, "critical,CA:FALSE"},
+                            {NID_key_usage, "critical,digitalSignature"},
+                            {NID_ext_key_usage, "serverAuth"},
+                            {NID_subject_alt_name, all}}});
+}
+
+bool authority::has_certified(std::string_view text, node_id node,
+                              std::string_view public_key) const {
+  const auto all = all_in(text);
+  if (all.size() < 2) return false;
+  auto* own = all.front().get();
+  const bool ok = text == pem_of(own) + chain &&
+                  identity_of(own) == certified{certified::role::node, node, {}} &&
+                  X509_verify(own, X509_get0_pubkey(all[1].get())) == 1 &&
+                  key_of(own) == hash_of_key(public_key);
+  ERR_clear_error();
+  return ok;
+}
+
+}  // namespace blixard::net

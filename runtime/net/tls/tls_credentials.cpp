@@ -1,0 +1,434 @@
+#include "runtime/net/tls/tls_credentials.hpp"
+
+#include <openssl/bio.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <ctime>
+#include <fstream>
+#include <iterator>
+#include <vector>
+
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::net {
+namespace {
+
+constexpr std::uint64_t look_every_ns = 1'000'000'000;
+// What was refused may be good by now, with the same bytes: a certificate that was not valid yet, a
+// file that could not be opened.
+constexpr std::uint64_t retry_every_ns = 30 * look_every_ns;
+constexpr long long file_max_bytes = 1 << 20;
+
+template <auto Free>
+struct freed_by {
+  template <class T>
+  void operator()(T* p) const noexcept {
+    Free(p);
+  }
+};
+using bio_ptr = std::unique_ptr<BIO, freed_by<BIO_free>>;
+using x509_ptr = std::unique_ptr<X509, freed_by<X509_free>>;
+using key_ptr = std::unique_ptr<EVP_PKEY, freed_by<EVP_PKEY_free>>;
+using store_ptr = std::unique_ptr<X509_STORE, freed_by<X509_STORE_free>>;
+using verify_ptr = std::unique_ptr<X509_STORE_CTX, freed_by<X509_STORE_CTX_free>>;
+using names_ptr = std::unique_ptr<GENERAL_NAMES, freed_by<GENERAL_NAMES_free>>;
+
+struct stack_free {
+  void operator()(STACK_OF(X509) * s) const noexcept { sk_X509_free(s); }  // not what is in it
+};
+using stack_ptr = std::unique_ptr<STACK_OF(X509), stack_free>;
+
+constexpr const char* make_new = "make a new one (`blixard certs` makes certificates for testing)";
+
+tl::unexpected<error> refuse(std::string message, std::string hint = {},
+                             errc code = errc::invalid_argument) {
+  ERR_clear_error();
+  return tl::unexpected(make_error(code, std::move(message), std::move(hint)));
+}
+
+tl::expected<std::string, error> text_of(const std::string& path, const char* flag) {
+  const auto named = std::string(flag) + ": " + path;
+  struct stat s {};
+  if (::stat(path.c_str(), &s) != 0)
+    return refuse(named + ": " + system_text(), "is the path right?");
+  if (!S_ISREG(s.st_mode) || s.st_size > file_max_bytes)
+    return refuse(named + " is not a file of certificates or keys");
+  std::ifstream in(path, std::ios::binary);
+  if (!in)
+    return refuse(named + ": " + system_text(),
+                  "the user that this process runs as must be able to read it");
+  return std::string(std::istreambuf_iterator<char>(in), {});
+}
+
+/// All certificates of a file, in their order; at least one.
+tl::expected<std::vector<x509_ptr>, error> certificates(const std::string& path, const char* flag) {
+  const auto text = text_of(path, flag);
+  if (!text) return tl::unexpected(text.error());
+  const bio_ptr bio{BIO_new_mem_buf(text->data(), static_cast<int>(text->size()))};
+  std::vector<x509_ptr> out;
+  while (auto* one = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr)) out.emplace_back(one);
+  // The end is "no start line"; anything else is a certificate that is broken.
+  const bool at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+  ERR_clear_error();
+  if (out.empty() || !at_end)
+    return refuse(std::string(flag) + ": " + path + " holds " +
+                      (out.empty() ? "no certificate" : "a certificate that cannot be read"),
+                  "a PEM file is expected: -----BEGIN CERTIFICATE-----");
+  return out;
+}
+
+tl::expected<key_ptr, error> private_key(const std::string& path) {
+  const auto text = text_of(path, "tls-key");
+  if (!text) return tl::unexpected(text.error());
+  const bio_ptr bio{BIO_new_mem_buf(text->data(), static_cast<int>(text->size()))};
+  // A server cannot ask for a pass phrase.
+  const auto none = [](char*, int, int, void*) { return -1; };
+  key_ptr key{PEM_read_bio_PrivateKey(bio.get(), nullptr, none, nullptr)};
+  if (!key)
+    return refuse("tls-key: " + path + " holds no private key that can be read",
+                  "a PEM file without a pass phrase is expected: -----BEGIN PRIVATE KEY-----");
+  return key;
+}
+
+std::string date_of(const ASN1_TIME* t) {
+  std::tm when{};
+  char text[32] = "?";
+  if (ASN1_TIME_to_tm(t, &when) == 1) std::strftime(text, sizeof text, "%Y-%m-%d %H:%M UTC", &when);
+  return text;
+}
+
+std::int64_t seconds_of(const ASN1_TIME* t) {
+  std::tm when{};
+  return ASN1_TIME_to_tm(t, &when) == 1 ? ::timegm(&when) : 0;
+}
+
+tl::expected<void, error> check_dates(const X509* c, const std::string& named) {
+  if (X509_cmp_current_time(X509_get0_notAfter(c)) < 0)
+    return refuse(named + " has expired on " + date_of(X509_get0_notAfter(c)), make_new,
+                  errc::unauthenticated);
+  if (X509_cmp_current_time(X509_get0_notBefore(c)) > 0)
+    return refuse(named + " is valid from " + date_of(X509_get0_notBefore(c)) + " only",
+                  "is the clock of this host right?", errc::unauthenticated);
+  return {};
+}
+
+/// What the other side will check: a chain to the authority, for that use. Gives that chain.
+tl::expected<std::vector<x509_ptr>, error> check_chain(const tls_files& files, X509_STORE* store,
+                                                       const std::vector<x509_ptr>& own,
+                                                       int purpose) {
+  const stack_ptr rest{sk_X509_new_null()};
+  for (std::size_t i = 1; i < own.size(); ++i) sk_X509_push(rest.get(), own[i].get());
+  const verify_ptr check{X509_STORE_CTX_new()};
+  X509_STORE_CTX_init(check.get(), store, own[0].get(), rest.get());
+  X509_STORE_CTX_set_purpose(check.get(), purpose);
+  if (X509_verify_cert(check.get()) == 1) {
+    const auto* chain = X509_STORE_CTX_get0_chain(check.get());
+    std::vector<x509_ptr> out(static_cast<std::size_t>(sk_X509_num(chain)));
+    for (std::size_t i = 0; i < out.size(); ++i) {
+      out[i].reset(sk_X509_value(chain, static_cast<int>(i)));
+      X509_up_ref(out[i].get());
+    }
+    return out;
+  }
+  const auto why = X509_STORE_CTX_get_error(check.get());
+  if (why == X509_V_ERR_CERT_HAS_EXPIRED)
+    return refuse("tls-ca: the authority in " + files.ca + " has expired", make_new,
+                  errc::unauthenticated);
+  return refuse("tls-cert: " + files.cert + " is not a valid certificate from the authority in " +
+                    files.ca + " for this use: " + X509_verify_cert_error_string(why),
+                "all nodes and clients of a cluster need certificates from the same authority",
+                errc::unauthenticated);
+}
+
+tl::expected<certified, error> check_identity(const tls_files& files, X509* own,
+                                              std::optional<node_id> self) {
+  const auto who = identity_of(own);
+  if (!who)
+    return refuse("tls-cert: " + files.cert + " does not name a node or a client",
+                  "its subject alternative name must be one URI:blixard://node/ID or "
+                  "URI:blixard://client/NAME",
+                  errc::unauthenticated);
+  if (self && (who->as != certified::role::node || who->node != *self))
+    return refuse("tls-cert: " + files.cert + " is the certificate of " + to_string(*who) +
+                      ", and this is node " + to_string(*self),
+                  "give node " + to_string(*self) + " a certificate of its own, or the right --id",
+                  errc::unauthenticated);
+  return *who;
+}
+
+/// It signs the certificates of nodes only: that of a client is of another one, which nodes know.
+/// An authority of scripts/certs signs both, and begins with a capital.
+bool is_of_a_cluster(const x509_ptr& authority) {
+  std::array<char, 80> name{};
+  X509_NAME_get_text_by_NID(X509_get_subject_name(authority.get()), NID_commonName, name.data(),
+                            name.size());
+  return std::string_view{name.data()}.starts_with("blixard cluster");
+}
+
+// ---------------------------------------------------------------- whom a chain must end in
+
+/// Takes the place of X509_verify_cert for the other side's chain.
+using verifier = std::function<bool(X509_STORE_CTX*)>;
+
+/// The context owns it: connections keep a context alive when these credentials have another one.
+void verify_with(SSL_CTX* context, verifier how) {
+  static const int place = SSL_CTX_get_ex_new_index(
+      0, nullptr, nullptr, nullptr, [](void*, void* kept, CRYPTO_EX_DATA*, int, long, void*) {
+        delete static_cast<verifier*>(kept);
+      });
+  auto* kept = new verifier(std::move(how));
+  SSL_CTX_set_ex_data(context, place, kept);
+  SSL_CTX_set_cert_verify_callback(
+      context,
+      [](X509_STORE_CTX* check, void* f) { return (*static_cast<verifier*>(f))(check) ? 1 : 0; },
+      kept);
+}
+
+/// Verifies up to one of these, whatever the context's own store has.
+bool ends_in(X509_STORE_CTX* check, const std::vector<X509*>& authorities) {
+  const stack_ptr trusted{sk_X509_new_null()};
+  for (auto* a : authorities) sk_X509_push(trusted.get(), a);
+  X509_STORE_CTX_set0_trusted_stack(check, trusted.get());
+  X509_STORE_CTX_set_flags(check, X509_V_FLAG_PARTIAL_CHAIN);
+  const bool ok = X509_verify_cert(check) == 1;
+  X509_STORE_CTX_set0_trusted_stack(check, nullptr);
+  return ok;
+}
+
+/// Whom a certificate names decides which authorities may have signed it.
+verifier apart_for_clients(std::vector<x509_ptr> theirs) {
+  const auto kept = std::make_shared<const std::vector<x509_ptr>>(std::move(theirs));
+  return [kept](X509_STORE_CTX* check) {
+    const auto who = identity_of(X509_STORE_CTX_get0_cert(check));
+    if (!who || who->as == certified::role::node) return X509_verify_cert(check) == 1;
+    std::vector<X509*> authorities(kept->size());
+    std::ranges::transform(*kept, authorities.begin(), [](const auto& a) { return a.get(); });
+    return ends_in(check, authorities);
+  };
+}
+
+/// Anybody can send the authority's certificate along. It counts as the end of a chain of
+/// signatures only, and never as the node's own.
+bool leads_up_to(X509_STORE_CTX* check, const std::string& authority) {
+  const auto* sent = X509_STORE_CTX_get0_untrusted(check);
+  std::vector<X509*> named;
+  for (int i = 0; i < sk_X509_num(sent); ++i) {
+    auto* one = sk_X509_value(sent, i);
+    if (X509_cmp(one, X509_STORE_CTX_get0_cert(check)) != 0 &&
+        key_of(one).substr(0, word::part_bytes) == authority)
+      named.push_back(one);
+  }
+  if (ends_in(check, named)) return true;
+  const auto why = X509_STORE_CTX_get_error(check);
+  if (why != X509_V_ERR_CERT_HAS_EXPIRED && why != X509_V_ERR_CERT_NOT_YET_VALID)
+    X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
+  return false;
+}
+
+/// The other side gets all of the chain, with its end: who has a word has no file to find that in.
+bool show(SSL_CTX* context, EVP_PKEY* key, const std::vector<x509_ptr>& own,
+          const std::vector<x509_ptr>& chain) {
+  bool ok = SSL_CTX_use_certificate(context, own.front().get()) == 1 &&
+            SSL_CTX_use_PrivateKey(context, key) == 1;
+  for (std::size_t i = 1; i < own.size(); ++i)
+    ok = ok && SSL_CTX_add1_chain_cert(context, own[i].get()) == 1;
+  for (const auto& one : chain) {
+    const auto is_it = [&](const x509_ptr& c) { return X509_cmp(c.get(), one.get()) == 0; };
+    if (std::ranges::none_of(own, is_it))
+      ok = ok && SSL_CTX_add1_chain_cert(context, one.get()) == 1;
+  }
+  return ok;
+}
+
+std::shared_ptr<SSL_CTX> new_context() {
+  std::shared_ptr<SSL_CTX> out{SSL_CTX_new(TLS_method()), SSL_CTX_free};
+  auto* c = out.get();
+  SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION);
+  SSL_CTX_set_max_proto_version(c, TLS1_3_VERSION);
+  // The strongest is not needed between machines of one owner, and costs a third more.
+  SSL_CTX_set_ciphersuites(
+      c, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256");
+  // Who dials may have a word instead of a certificate: its hello is judged (handshake.hpp).
+  SSL_CTX_set_verify(c, SSL_VERIFY_PEER, nullptr);
+  // Connections are few and long: no resumption, no tickets, no early data.
+  SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_num_tickets(c, 0);
+  SSL_CTX_set_options(c, SSL_OP_NO_TICKET);
+  SSL_CTX_set_mode(
+      c, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_NO_AUTO_CHAIN);
+  SSL_CTX_set_max_cert_list(c, 32 * 1024);  // of a stranger
+  return out;
+}
+
+}  // namespace
+
+std::optional<certified> identity_of(x509_st* certificate) {
+  const names_ptr names{static_cast<GENERAL_NAMES*>(
+      X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr))};
+  std::vector<std::string> uris;
+  for (int i = 0; names && i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    const auto* one = sk_GENERAL_NAME_value(names.get(), i);
+    if (one->type != GEN_URI) continue;
+    const auto* text = one->d.uniformResourceIdentifier;
+    uris.emplace_back(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
+                      static_cast<std::size_t>(ASN1_STRING_length(text)));
+  }
+  return identity_among(uris);
+}
+
+std::string key_of(x509_st* certificate) {
+  unsigned char* der = nullptr;
+  const int size = i2d_PUBKEY(X509_get0_pubkey(certificate), &der);
+  sha256 hash;
+  if (size > 0) hash.add({reinterpret_cast<const char*>(der), static_cast<std::size_t>(size)});
+  OPENSSL_free(der);
+  return hash.end();
+}
+
+std::int64_t end_of(x509_st* certificate) { return seconds_of(X509_get0_notAfter(certificate)); }
+
+tl::expected<tls_credentials::loaded, error> tls_credentials::read(const tls_files& files,
+                                                                   std::optional<node_id> self) {
+  const auto authorities = certificates(files.ca, "tls-ca");
+  if (!authorities) return tl::unexpected(authorities.error());
+  const auto own = certificates(files.cert, "tls-cert");
+  if (!own) return tl::unexpected(own.error());
+  const auto key = private_key(files.key);
+  if (!key) return tl::unexpected(key.error());
+  auto* first = own->front().get();
+  if (X509_check_private_key(first, key->get()) != 1)
+    return refuse("tls-key: " + files.key + " is not the key of the certificate in " + files.cert,
+                  "use the key that was generated with this certificate");
+  if (auto ok = check_dates(first, "tls-cert: the certificate in " + files.cert); !ok)
+    return tl::unexpected(ok.error());
+  const auto who = check_identity(files, first, self);
+  if (!who) return tl::unexpected(who.error());
+
+  auto context = new_context();
+  store_ptr store{X509_STORE_new()};
+  for (const auto& a : *authorities) X509_STORE_add_cert(store.get(), a.get());
+  // An authority that issues for this cluster is trusted as it is, whoever has signed it.
+  X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN);
+  const bool is_node = who->as == certified::role::node;
+  tl::expected<std::vector<x509_ptr>, error> chain;
+  if (is_node || std::ranges::none_of(*authorities, is_of_a_cluster))
+    chain = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_CLIENT);
+  if (!chain) return tl::unexpected(chain.error());
+  if (is_node)
+    if (auto ok = check_chain(files, store.get(), *own, X509_PURPOSE_SSL_SERVER); !ok)
+      return tl::unexpected(ok.error());
+  SSL_CTX_set_cert_store(context.get(), store.release());
+  if (files.of_cluster) {
+    tl::expected<std::vector<x509_ptr>, error> of_clients;
+    if (!files.clients_ca.empty()) of_clients = certificates(files.clients_ca, "tls-ca");
+    if (!of_clients) return tl::unexpected(of_clients.error());
+    verify_with(context.get(), apart_for_clients(std::move(*of_clients)));
+  }
+  if (!show(context.get(), key->get(), *own, *chain)) {
+    const char* said = ERR_reason_error_string(ERR_peek_error());
+    return refuse("tls-cert: " + files.cert + " cannot be used: " + (said != nullptr ? said : "?"),
+                  "ECDSA P-256 is what `blixard certs` makes");
+  }
+  return loaded{std::move(context), *who, end_of(first), key_of(first),
+                key_of(chain->size() > 1 ? (*chain)[1].get() : first).substr(0, word::part_bytes)};
+}
+
+std::shared_ptr<tls_credentials> tls_credentials::trusting(std::string authority) {
+  loaded only;
+  only.context = new_context();
+  only.authority = std::move(authority);
+  verify_with(only.context.get(), [named = only.authority](X509_STORE_CTX* check) {
+    return leads_up_to(check, named);
+  });
+  return std::shared_ptr<tls_credentials>(new tls_credentials({}, {}, std::move(only), {}));
+}
+
+tl::expected<std::shared_ptr<tls_credentials>, error> tls_credentials::load(
+    tls_files files, std::optional<node_id> self, event_fn on_event) {
+  const auto seen = look(files);
+  auto first = read(files, self);
+  if (!first) return tl::unexpected(std::move(first.error()));
+  return std::shared_ptr<tls_credentials>(
+      new tls_credentials(std::move(files), std::move(on_event), std::move(*first), seen));
+}
+
+tls_credentials::tls_credentials(tls_files files, event_fn on_event, loaded first,
+                                 const stamps& seen)
+    : files_(std::move(files)),
+      identity_(first.identity),
+      on_event_(std::move(on_event)),
+      current_(std::move(first)),
+      seen_(seen) {}
+
+std::shared_ptr<ssl_ctx_st> tls_credentials::context(std::uint64_t now_ns) {
+  const std::lock_guard guard(lock_);
+  if (looked_ns_ == 0 || now_ns - looked_ns_ >= look_every_ns) {
+    looked_ns_ = now_ns;
+    renew(now_ns);
+  }
+  return current_.context;
+}
+
+std::int64_t tls_credentials::not_after() const {
+  const std::lock_guard guard(lock_);
+  return current_.not_after;
+}
+
+std::string tls_credentials::key() const {
+  const std::lock_guard guard(lock_);
+  return current_.key;
+}
+
+std::string tls_credentials::authority() const {
+  const std::lock_guard guard(lock_);
+  return current_.authority;
+}
+
+void tls_credentials::renew(std::uint64_t now_ns) {
+  const auto seen = look(files_);
+  const bool retries = refused_ns_ != 0 && now_ns - refused_ns_ >= retry_every_ns;
+  if (seen == seen_ && !retries) return;
+  seen_ = seen;
+  const bool is_node = identity_.as == certified::role::node;
+  auto fresh = read(files_, is_node ? std::optional{identity_.node} : std::nullopt);
+  if (fresh && fresh->identity != identity_)
+    fresh = refuse("tls-cert: " + files_.cert + " belongs to " + to_string(fresh->identity) +
+                   " now, not to " + to_string(identity_));
+  refused_ns_ = fresh ? 0 : now_ns;
+  if (fresh) current_ = std::move(*fresh);
+  const bool told = !fresh && retries && fresh.error().message == refusal_;
+  refusal_ = fresh ? "" : fresh.error().message;
+  if (!on_event_ || told) return;
+  if (fresh)
+    on_event_(true, "new TLS certificates were read from " + files_.cert);
+  else
+    on_event_(false,
+              "the TLS files have changed but cannot be used, so the previous ones stay in use: " +
+                  fresh.error().message +
+                  (fresh.error().hint.empty() ? "" : " (" + fresh.error().hint + ")"));
+}
+
+tls_credentials::stamps tls_credentials::look(const tls_files& files) noexcept {
+  stamps out{};
+  std::size_t i = 0;
+  for (const auto* path : {&files.ca, &files.cert, &files.key, &files.clients_ca}) {
+    struct stat s {};
+    if (::stat(path->c_str(), &s) == 0)
+      out[i] = {static_cast<std::int64_t>(s.st_size), static_cast<std::int64_t>(s.st_ino),
+                static_cast<std::int64_t>(s.st_mtim.tv_sec),
+                static_cast<std::int64_t>(s.st_mtim.tv_nsec)};
+    ++i;
+  }
+  return out;
+}
+
+}  // namespace blixard::net

@@ -1,0 +1,176 @@
+// See token.hpp. The second byte says how many addresses follow and which of them are IPv6, so the
+// length of a word is known from its beginning: one that is cut can be told from a mistyped one.
+#include "runtime/net/tls/token.hpp"
+
+#include <arpa/inet.h>
+#include <sys/random.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/base/text/sha256.hpp"
+
+namespace blixard::net {
+namespace {
+
+constexpr std::string_view word_prefix = "blx1";
+constexpr std::string_view base32_digits = "abcdefghijklmnopqrstuvwxyz234567";  // RFC 4648
+constexpr std::size_t head_bytes = 2;  // kind; the number of addresses << 4 | a bit for each IPv6
+constexpr std::size_t sum_bytes = 4;
+constexpr std::size_t port_bytes = 2;
+
+std::string to_base32(std::string_view bytes) {
+  std::string out;
+  unsigned held = 0;
+  unsigned bits = 0;
+  for (const char c : bytes) {
+    held = held << 8U | static_cast<unsigned char>(c);
+    for (bits += 8; bits >= 5; bits -= 5) out += base32_digits[held >> (bits - 5) & 31U];
+  }
+  if (bits > 0) out += base32_digits[held << (5 - bits) & 31U];
+  return out;
+}
+
+/// @pre all are base32_digits.
+std::string from_base32(std::string_view digits) {
+  std::string out;
+  unsigned held = 0;
+  unsigned bits = 0;
+  for (const char c : digits) {
+    held = held << 5U | static_cast<unsigned>(base32_digits.find(c));
+    bits += 5;
+    if (bits < 8) continue;
+    bits -= 8;
+    out += static_cast<char>(held >> bits & 0xffU);
+  }
+  return out;
+}
+
+std::string check_sum(std::string_view bytes) { return hash_of_secret(bytes).substr(0, sum_bytes); }
+
+/// Without what terminals, mails and chats put around it and into it.
+std::string as_meant(std::string_view pasted) {
+  // No-break space, and the typographic quotes.
+  constexpr std::array<std::string_view, 5> wide{"\u00a0", "\u2018", "\u2019", "\u201c", "\u201d"};
+  constexpr std::string_view narrow = " \t\r\n\"'`";
+  std::string out;
+  while (!pasted.empty()) {
+    const auto it = std::ranges::find_if(wide, [&](auto one) { return pasted.starts_with(one); });
+    const char c = pasted.front();
+    if (it == wide.end() && narrow.find(c) == std::string_view::npos)
+      out += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    pasted.remove_prefix(it == wide.end() ? 1 : it->size());
+  }
+  return out;
+}
+
+/// 4 or 16 bytes; none of a name.
+std::string numeric_host(const std::string& host) {
+  std::array<char, 16> bytes{};
+  if (::inet_pton(AF_INET, host == "localhost" ? "127.0.0.1" : host.c_str(), bytes.data()) == 1)
+    return {bytes.data(), 4};
+  if (::inet_pton(AF_INET6, host.c_str(), bytes.data()) == 1) return {bytes.data(), 16};
+  return {};
+}
+
+/// The bytes of each host, by the second byte of a word.
+std::vector<std::size_t> host_sizes(char shape) {
+  const unsigned bits = static_cast<unsigned char>(shape);
+  std::vector<std::size_t> out(std::min<std::size_t>(bits >> 4U, word::addresses_max));
+  for (std::size_t i = 0; i < out.size(); ++i) out[i] = (bits >> i & 1U) != 0 ? 16 : 4;
+  return out;
+}
+
+/// How many digits a word has that begins with these bytes.
+std::size_t digits_of(std::string_view bytes) {
+  auto size = head_bytes + 2 * word::part_bytes + sum_bytes;
+  if (bytes.size() >= head_bytes)
+    for (const auto host : host_sizes(bytes[1])) size += host + port_bytes;
+  return (size * 8 + 4) / 5;
+}
+
+endpoint endpoint_from(std::string_view bytes) {
+  const auto host = bytes.size() - port_bytes;
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  ::inet_ntop(host == 4 ? AF_INET : AF_INET6, bytes.data(), text.data(), text.size());
+  const auto at = [&](std::size_t i) { return static_cast<unsigned char>(bytes[i]); };
+  return {text.data(), static_cast<std::uint16_t>(at(host) << 8U | at(host + 1))};
+}
+
+tl::unexpected<error> no_word(std::string why, std::string hint = "copy all of it again") {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
+}
+
+}  // namespace
+
+std::string word::text() const {
+  CHECK_EQ(authority.size(), part_bytes);
+  CHECK_EQ(secret.size(), part_bytes);
+  std::string where;
+  unsigned count = 0;
+  unsigned wide = 0;
+  for (const auto& a : addresses) {
+    const auto host = numeric_host(a.host);
+    if (host.empty() || count == addresses_max) continue;
+    if (host.size() == 16) wide |= 1U << count;
+    ++count;
+    where += host;
+    where += static_cast<char>(a.port >> 8U);
+    where += static_cast<char>(a.port & 0xffU);
+  }
+  std::string bytes{static_cast<char>(is), static_cast<char>(count << 4U | wide)};
+  bytes += authority + secret + where;
+  return std::string(word_prefix) + to_base32(bytes + check_sum(bytes));
+}
+
+tl::expected<word, error> word::parse(std::string_view text) {
+  const auto meant = as_meant(text);
+  if (meant.empty() || !word_prefix.starts_with(meant.substr(0, word_prefix.size())))
+    return no_word("this is not a word: a word begins with " + std::string(word_prefix),
+                   "`token create NAME` makes one for a person, `node invite` one for a host");
+  const auto digits = std::string_view{meant}.substr(std::min(meant.size(), word_prefix.size()));
+  if (const auto at = digits.find_first_not_of(base32_digits); at != std::string_view::npos)
+    return no_word("character " + std::to_string(word_prefix.size() + at + 1) +
+                   " of the word is wrong");
+  const auto bytes = from_base32(digits);
+  if (digits.size() < digits_of(bytes))
+    return no_word("the word is cut: it ends after " + std::to_string(meant.size()) +
+                   " characters");
+  if (digits.size() > digits_of(bytes))
+    return no_word("the word has more characters than it should", "copy the word alone");
+  const auto body = bytes.substr(0, bytes.size() - sum_bytes);
+  if (to_base32(body + check_sum(body)) != digits)
+    return no_word("a character of the word is wrong");
+  word out;
+  out.is = static_cast<kind>(body[0]);
+  if (out.is != kind::invitation && out.is != kind::token)
+    return no_word("a later version of Blixard has made this word", "update Blixard on this host");
+  std::string_view rest = body;
+  const auto take = [&rest](std::size_t n) {
+    return std::exchange(rest, rest.substr(n)).substr(0, n);
+  };
+  const auto sizes = host_sizes(take(head_bytes)[1]);
+  out.authority = take(part_bytes);
+  out.secret = take(part_bytes);
+  out.addresses.reserve(sizes.size());
+  for (const auto host : sizes) out.addresses.push_back(endpoint_from(take(host + port_bytes)));
+  return out;
+}
+
+std::string draw_secret() {
+  std::string out(word::part_bytes, '\0');
+  // So few bytes come whole, once the kernel has any.
+  while (::getrandom(out.data(), out.size(), 0) < 0) CHECK_EQ(errno, EINTR);
+  return out;
+}
+
+std::string hash_of_secret(std::string_view secret) {
+  sha256 hash;
+  hash.add(secret);
+  return hash.end();
+}
+
+}  // namespace blixard::net

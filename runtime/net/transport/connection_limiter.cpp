@@ -1,0 +1,128 @@
+#include "runtime/net/transport/connection_limiter.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace blixard::net {
+namespace {
+
+// Without a hello, and refused without having read why: so many each where many clients are
+// allowed, and `few_strangers` where few are.
+constexpr std::size_t greeting_max = 256;
+constexpr std::size_t refusals_at_once = 64;
+constexpr std::size_t few_strangers = 16;
+// A peer whose connection was lost may know that before this node does.
+constexpr std::size_t connections_per_peer_and_channel = 2;
+// Peers that are not members as far as this node knows: new ones, and those that were removed.
+constexpr std::size_t unknown_peers_max = 64;
+// A client with less than this queued is not blamed when all queues together are too long, as long
+// as all clients may have so much.
+constexpr std::size_t blameless_queue_bytes = 1 * limits::MiB;
+// Of the room for answers that is left, one connection may have this part waiting.
+constexpr std::size_t answers_share = 16;
+constexpr std::uint64_t telling_period_ns = 10'000'000'000;
+constexpr unsigned told_per_period = 5;
+
+std::size_t strangers_max(const transport_config& config, std::size_t most) {
+  return std::clamp(config.clients_max / 4, few_strangers, most);
+}
+
+}  // namespace
+
+doorkeeper::doorkeeper(connection_shared& shared, const transport_config& config,
+                       transport_handler& handler, const dialler& peers)
+    : shared_(shared), config_(config), handler_(handler), members_(peers) {}
+
+// A peer says hello as soon as it is connected: of those that have not, the one that has had the
+// most time for it goes.
+void doorkeeper::came(session& s) {
+  if (greeting_.size() >= strangers_max(config_, greeting_max))
+    greeting_.front()->close(close_reason::crowded_out);
+  count_as(s, standing::greeting);
+}
+
+bool doorkeeper::let_in(session& s) {
+  if (s.info().role == peer_role::peer) {
+    if (!has_room_for_peer(s)) return false;
+    count_as(s, standing::peer);
+    return true;
+  }
+  if (shared_.counters.clients.get() >= config_.clients_max) return false;
+  count_as(s, standing::client);
+  return true;
+}
+
+bool doorkeeper::has_room_for_peer(const session& s) {
+  const auto& asks = s.info();
+  const bool member = members_.is_member(asks.node);
+  std::size_t same = 0;
+  session* oldest = nullptr;
+  for (session* other : peers_) {
+    const auto& o = other->info();
+    if (member ? o.node != asks.node || o.chan != asks.chan : members_.is_member(o.node)) continue;
+    ++same;
+    if (oldest == nullptr || o.id < oldest->info().id) oldest = other;
+  }
+  if (!member) return same < unknown_peers_max;
+  if (same >= connections_per_peer_and_channel) oldest->close(close_reason::replaced);
+  return true;
+}
+
+bool doorkeeper::may_wait_until_told(session& s) {
+  if (refused_ >= strangers_max(config_, refusals_at_once)) return false;
+  count_as(s, standing::refused);
+  return true;
+}
+
+void doorkeeper::left(session& s) { count_as(s, standing::uncounted); }
+
+void doorkeeper::count_as(session& s, standing next) {
+  const auto before = s.counts_as();
+  if (before == standing::greeting) std::erase(greeting_, &s);
+  if (before == standing::peer) std::erase(peers_, &s);
+  if (before == standing::client) shared_.counters.clients.sub(1);
+  if (before == standing::refused) --refused_;
+  if (next == standing::greeting) greeting_.push_back(&s);
+  if (next == standing::peer) peers_.push_back(&s);
+  if (next == standing::client) shared_.counters.clients.add(1);
+  if (next == standing::refused) ++refused_;
+  s.set_standing(next);
+}
+
+void doorkeeper::refused(const session& s, const error& why) {
+  const auto now = shared_.io.now_ns();
+  if (now - period_begin_ns_ >= telling_period_ns) {
+    period_begin_ns_ = now;
+    told_ = 0;
+  }
+  if (told_ == told_per_period) {
+    ++untold_;
+    return;
+  }
+  ++told_;
+  handler_.on_stranger(s.info().remote, why, std::exchange(untold_, 0));
+}
+
+// Beyond half of the bound for all queues, a client may have no more than its share of the other
+// half: then all of them together stay within the bound.
+bool doorkeeper::has_too_much(const session& s) const {
+  if (s.info().role != peer_role::client) return false;
+  const auto half = config_.send_total_max_bytes / 2;
+  std::size_t all = 0;
+  for (const auto& c : shared_.counters.by_class) all += c.queued_bytes.get();
+  if (all <= half) return false;
+  const auto clients = std::max<std::uint64_t>(1, shared_.counters.clients.get());
+  return s.conn().queued_bytes() > std::min<std::size_t>(blameless_queue_bytes, half / clients);
+}
+
+// Who reads all that it gets is served, whatever others leave lying: has_too_much bounds the sum.
+bool doorkeeper::takes_answers(const session& s) const {
+  if (!s.open()) return false;
+  const auto own = s.conn().queued_bytes(priority::normal);
+  if (own == 0) return true;
+  const auto all = shared_.counters.of(priority::normal).queued_bytes.get();
+  return all < config_.answers_max_bytes &&
+         own <= (config_.answers_max_bytes - all) / answers_share;
+}
+
+}  // namespace blixard::net

@@ -1,0 +1,150 @@
+#include "runtime/net/transport/handshake.hpp"
+
+#include <algorithm>
+
+#include "messages/generation.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/faults/injected_recovery_bugs.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::net {
+namespace {
+
+static_assert(static_cast<int>(channel::disk) == pb::Hello::DISK);
+static_assert(static_cast<int>(channel::memory) == pb::Hello::MEMORY);
+static_assert(static_cast<int>(channel::bulk) == pb::Hello::BULK);
+
+std::optional<error> judge_cluster(const hello& theirs, const local_identity& us) {
+  if (may_be_one(theirs.cluster, us.cluster) || planted(founding_bug::strangers_let_in))
+    return std::nullopt;
+  auto why = "cluster " + hex_digits(us.cluster.value()) + " does not talk to members of cluster " +
+             hex_digits(theirs.cluster.value());
+  // No hint: the other side hears the message alone.
+  if (are_generations(theirs.cluster, us.cluster))
+    return make_error(errc::permission_denied, why + ": " + how_to_come_over);
+  return make_error(errc::permission_denied, std::move(why),
+                    "check the addresses and the data directories: they belong to two clusters");
+}
+
+std::optional<error> judge_level(const hello& theirs, const local_identity& us) {
+  // A guard is as old as its VM, and the nodes go on without it: it only writes disks.
+  if (theirs.role == peer_role::client || theirs.chan == channel::disk) return std::nullopt;
+  if (theirs.level >= us.level) return std::nullopt;
+  return make_error(errc::unsupported,
+                    "the version on node " + to_string(theirs.node) + " supports level " +
+                        std::to_string(theirs.level) + ", but the cluster is at level " +
+                        std::to_string(us.level),
+                    "update Blixard on that node to the version of the other members");
+}
+
+}  // namespace
+
+frame_ptr encode_hello(const hello& h) {
+  pb::Hello m;
+  m.set_role(h.role == peer_role::peer ? pb::Hello::PEER : pb::Hello::CLIENT);
+  m.set_channel(static_cast<pb::Hello::Channel>(h.chan));
+  m.set_cluster_id(h.cluster.value());
+  m.set_node_id(h.node.value());
+  m.set_expected_node(h.expected_node.value());
+  m.set_advertise(h.advertise);
+  m.set_version(h.version);
+  m.set_packs(h.packs);
+  m.set_level(h.level);
+  m.set_token(h.token);
+  m.set_error(static_cast<std::uint32_t>(h.refusal));
+  m.set_error_message(h.refusal_message);
+  frame_header header;
+  header.kind = frame_kind::hello;
+  header.cls = priority::critical;
+  return frame::make(header, slice::copy_of(m.SerializeAsString()));
+}
+
+std::string bytes_of_hello(const hello& h) {
+  const auto frame = encode_hello(h);
+  const auto header = encode(frame->header());
+  std::string bytes(reinterpret_cast<const char*>(header.data()), header.size());
+  return bytes += frame->body().text();
+}
+
+std::optional<hello> decode_hello(std::span<const std::byte> bytes) {
+  pb::Hello m;
+  if (bytes.size() > hello_max_bytes ||
+      !m.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
+      !pb::Hello::Role_IsValid(m.role()) || !pb::Hello::Channel_IsValid(m.channel()))
+    return std::nullopt;
+  hello h;
+  h.role = m.role() == pb::Hello::PEER ? peer_role::peer : peer_role::client;
+  h.chan = static_cast<channel>(m.channel());
+  h.cluster = cluster_id{m.cluster_id()};
+  h.node = node_id{m.node_id()};
+  h.expected_node = node_id{m.expected_node()};
+  h.advertise = m.advertise();
+  h.version = m.version();
+  h.packs = m.packs();
+  h.level = m.level();
+  h.token = m.token();
+  // A code of a later version still refuses.
+  h.refusal = m.error() < errc_count ? static_cast<errc>(m.error()) : errc::internal;
+  h.refusal_message = m.error_message();
+  return h;
+}
+
+std::optional<error> judge_dialler(const hello& theirs, const local_identity& us) {
+  if (auto wrong = judge_cluster(theirs, us)) {
+    const bool has_ended = std::ranges::find(us.ended, theirs.cluster) != us.ended.end();
+    if (has_ended && theirs.role == peer_role::peer) wrong->code = errc::conflict;
+    return wrong;
+  }
+  if (theirs.expected_node && theirs.expected_node != us.self)
+    return make_error(
+        errc::not_found,
+        "this is node " + to_string(us.self) + ", not node " + to_string(theirs.expected_node),
+        "check which address belongs to which node");
+  if (theirs.role == peer_role::client) return std::nullopt;
+  if (!theirs.node) return make_error(errc::invalid_argument, "a peer must say its node id");
+  if (theirs.node == us.self)
+    return make_error(errc::invalid_argument,
+                      "node " + to_string(us.self) + " is this node: two nodes have the same id",
+                      "give every node its own --id");
+  return judge_level(theirs, us);
+}
+
+bool misses_us(const hello& theirs, const local_identity& us) {
+  // Guards of VMs dial for copies of disks, and may outlive the cluster for a while.
+  const bool is_member = theirs.role == peer_role::peer && theirs.chan == channel::main;
+  return is_member && theirs.expected_node == us.self && !may_be_one(theirs.cluster, us.cluster) &&
+         !are_generations(theirs.cluster, us.cluster);
+}
+
+std::optional<error> judge_listener(const hello& theirs, const local_identity& us, node_id meant) {
+  if (theirs.refusal != errc::ok) {
+    const bool may_end_us =
+        meant && theirs.node == meant && are_generations(theirs.cluster, us.cluster);
+    return make_error(
+        theirs.refusal == errc::conflict && !may_end_us ? errc::permission_denied : theirs.refusal,
+        theirs.refusal_message);
+  }
+  if (auto wrong = judge_cluster(theirs, us)) return wrong;
+  if (meant && theirs.node != meant)
+    return make_error(errc::not_found,
+                      "node " + to_string(theirs.node) + " answered where node " +
+                          to_string(meant) + " was expected",
+                      "check which address belongs to which node");
+  return judge_level(theirs, us);
+}
+
+bool has_token(const hello& theirs) noexcept {
+  return theirs.role == peer_role::client && theirs.token.size() == word::part_bytes;
+}
+
+std::optional<error> judge_certificate(const hello& theirs, const certified& by) {
+  if (theirs.role == peer_role::client) return std::nullopt;
+  if (by.as == certified::role::node && by.node == theirs.node) return std::nullopt;
+  return make_error(
+      errc::permission_denied,
+      "the certificate of " + to_string(by) + " is not valid for node " + to_string(theirs.node),
+      "every node needs a certificate of its own: URI:blixard://node/ID");
+}
+
+}  // namespace blixard::net

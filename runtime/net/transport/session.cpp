@@ -1,0 +1,388 @@
+#include "runtime/net/transport/session.hpp"
+
+#include <algorithm>
+#include <string_view>
+
+#include "runtime/base/faults/fault.hpp"
+#include "runtime/base/os/durations.hpp"
+#include "runtime/net/tls/token.hpp"
+
+namespace blixard::net {
+namespace {
+
+using routing::peer_standing;
+
+constexpr std::uint64_t ping_key = 1;  // a newer ping or its answer replaces a waiting one
+constexpr std::uint64_t half_closed_max_ns = 30'000 * ns_per_ms;
+
+// Fault points net.send.KIND and net.recv.KIND: an armed error loses the frame.
+struct fault_names {
+  std::string_view send;
+  std::string_view recv;
+};
+[[maybe_unused]] constexpr fault_names fault_names_of(frame_kind k) noexcept {
+  switch (k) {
+    case frame_kind::hello:
+      return {"net.send.hello", "net.recv.hello"};
+    case frame_kind::raft:
+      return {"net.send.raft", "net.recv.raft"};
+    case frame_kind::command:
+      return {"net.send.command", "net.recv.command"};
+    case frame_kind::planned:
+      return {"net.send.planned", "net.recv.planned"};
+    case frame_kind::query:
+      return {"net.send.query", "net.recv.query"};
+    case frame_kind::local:
+      return {"net.send.local", "net.recv.local"};
+    case frame_kind::answer:
+      return {"net.send.answer", "net.recv.answer"};
+    case frame_kind::lease:
+      return {"net.send.lease", "net.recv.lease"};
+    case frame_kind::lease_grant:
+      return {"net.send.lease_grant", "net.recv.lease_grant"};
+    case frame_kind::admin:
+      return {"net.send.admin", "net.recv.admin"};
+    case frame_kind::removed:
+      return {"net.send.removed", "net.recv.removed"};
+  }
+  return {};
+}
+bool lost_in_sending([[maybe_unused]] const frame& f) {
+  return BLIXARD_FAULT(fault_names_of(f.header().kind).send).error != 0;
+}
+bool lost_in_receiving([[maybe_unused]] const frame& f) {
+  return BLIXARD_FAULT(fault_names_of(f.header().kind).recv).error != 0;
+}
+
+connection_bounds bounds_of(const transport_config& c) {
+  return {
+      .frames = {.first_frame_max_bytes = hello_max_bytes, .frame_max_bytes = c.frame_max_bytes},
+      .queue_max_bytes = c.send_queue_max_bytes};
+}
+
+hello own_hello(const transport_config& c) {
+  hello h;
+  h.role = peer_role::peer;
+  h.cluster = c.cluster;
+  h.node = c.self;
+  h.advertise = c.advertise;
+  h.version = c.version;
+  h.packs = true;
+  h.level = limits::level;
+  return h;
+}
+
+local_identity configured_identity(const transport_config& c) {
+  return {c.self, c.cluster, c.level, c.ended};
+}
+
+std::shared_ptr<const proof> shown_by(const tls_outcome& tls, const hello& theirs) {
+  // With a secret of another length it is nobody, and not who its certificate says.
+  const bool by_word = theirs.role == peer_role::client && !theirs.token.empty();
+  return std::make_shared<const proof>(
+      proof{tls.other, tls.key, tls.certificate_ends, by_word ? hash_of_secret(theirs.token) : ""});
+}
+
+// Both of the two may read it.
+error not_noted(node_id self, node_id peer) {
+  return make_error(
+      errc::unauthenticated,
+      "node " + to_string(self) + " does not know node " + to_string(peer) + " by this key",
+      "if it has just joined, it gets in as soon as a member confirms the key");
+}
+
+// A ping is an empty hello on an open connection; the request id carries the sender's clock and
+// comes back. A deadline marks the question, no deadline the answer.
+frame_ptr ping_frame(request_id stamp, bool question) {
+  frame_header h;
+  h.kind = frame_kind::hello;
+  h.cls = priority::critical;
+  h.deadline_ms = question ? 1 : 0;
+  h.request = stamp;
+  return frame::make(h, slice{});
+}
+
+}  // namespace
+
+session::session(session_owner& owner, connection_shared& shared, const transport_config& config,
+                 const connection_info& about, std::unique_ptr<byte_stream> stream,
+                 std::shared_ptr<const tls_outcome> tls)
+    : owner_(owner),
+      shared_(shared),
+      config_(config),
+      info_(about),
+      conn_(shared, *this, std::move(stream), bounds_of(config), !about.outgoing),
+      tls_(std::move(tls)) {}
+
+bool session::start(std::uint32_t deadline_ms) {
+  heard_ns_ = used_ns_ = shared_.io.now_ns();
+  if (info_.outgoing) {
+    conn_.trust();
+    auto ours = own_hello(config_);
+    ours.chan = info_.chan;
+    ours.expected_node = info_.node;
+    conn_.send_hello(encode_hello(ours));
+  }
+  arm_deadline(deadline_ms,
+               info_.outgoing ? close_reason::connect_failed : close_reason::handshake_timeout);
+  return conn_.start();
+}
+
+bool session::send(frame_ptr f, std::uint64_t supersede_key) {
+  if (f->header().kind == frame_kind::answer && outstanding_ > 0) --outstanding_;
+  if (info_.outgoing) used_ns_ = shared_.io.now_ns();
+  if (packs_) f = shared_.packer.pack(std::move(f), config_.pack_min_bytes);
+  const bool accepted = lost_in_sending(*f) || conn_.send(std::move(f), supersede_key);
+  // It asked, ended its stream, and has all its answers now.
+  if (half_closed_ns_ != 0 && outstanding_ == 0) finish(close_reason::peer_closed);
+  return accepted;
+}
+
+void session::finish(close_reason reason) {
+  if (conn_.now() == connection::state::closed) return;
+  conn_.finish(reason);
+  if (conn_.now() == connection::state::finishing)
+    arm_deadline(config_.handshake_timeout_ms, reason);
+}
+
+void session::on_open(connection&) {
+  hello_ns_ = shared_.io.now_ns();
+  arm_deadline(config_.handshake_timeout_ms, close_reason::handshake_timeout);
+}
+
+void session::on_frames(connection&, std::vector<frame_ptr>& frames) {
+  heard_ns_ = shared_.io.now_ns();
+  if (conn_.now() == connection::state::opening) {
+    const frame_ptr first = std::move(frames.front());
+    if (lost_in_receiving(*first)) return;
+    frames.erase(frames.begin());
+    greet(*first);
+  }
+  if (!open()) return;
+  take_pings(frames);
+  if constexpr (fault::compiled_in)
+    std::erase_if(frames, [](const frame_ptr& f) { return lost_in_receiving(*f); });
+  if (frames.empty() || !open()) return;
+  if (!unpack(frames)) return conn_.close(close_reason::bad_frame);
+  if (info_.role == peer_role::client)
+    outstanding_ += static_cast<std::uint32_t>(
+        std::ranges::count_if(frames, [](const auto& f) { return is_request(f->header().kind); }));
+  owner_.on_frames(*this, frames);
+}
+
+void session::on_half_closed(connection&) {
+  if (info_.role == peer_role::client && open() && (outstanding_ > 0 || conn_.queued_bytes() > 0)) {
+    half_closed_ns_ = std::max<std::uint64_t>(1, shared_.io.now_ns());
+    if (outstanding_ == 0) finish(close_reason::peer_closed);
+    return;
+  }
+  conn_.close(close_reason::peer_closed);
+}
+
+void session::on_tls_spoken(connection&) {
+  if (info_.outgoing) return conn_.close(close_reason::bad_handshake);
+  const auto why =
+      make_error(errc::unauthenticated, "it uses TLS, but this node does not",
+                 "all nodes and clients of a cluster need --tls-ca, --tls-cert and --tls-key, or "
+                 "none");
+  note_tls_failure(tls_failure::plaintext, why);
+  refuse(make_error(errc::unauthenticated, "this node does not use TLS"));
+}
+
+void session::on_dirty(connection&) { owner_.on_dirty(*this); }
+
+void session::on_closed(connection&, close_reason reason) {
+  shared_.io.cancel(deadline_);
+  why_closed_ = reason;
+  if (tls_ && tls_->problem && !announced_)
+    note_tls_failure(tls_->problem->what, make_error(errc::unauthenticated, tls_->problem->message,
+                                                     tls_->problem->hint));
+  owner_.on_closed(*this);
+}
+
+// Gives compressed bodies their own form back. False: one is not what it claims, or nothing said
+// that this side compresses.
+bool session::unpack(std::vector<frame_ptr>& frames) {
+  for (auto& f : frames) {
+    if ((f->header().flags & frame_packed) == 0) continue;
+    if (!packs_) return false;
+    f = shared_.packer.unpack(*f, config_.frame_max_bytes);
+    if (!f) return false;
+  }
+  return true;
+}
+
+void session::greet(const frame& first) {
+  if (first.header().kind != frame_kind::hello || first.header().flags != 0)
+    return conn_.close(close_reason::bad_handshake);
+  const auto theirs = decode_hello(first.body().bytes());
+  if (!theirs) return conn_.close(close_reason::bad_handshake);
+  if (info_.outgoing)
+    greet_listener(*theirs);
+  else
+    greet_dialler(*theirs);
+}
+
+void session::greet_dialler(const hello& theirs) {
+  const bool is_certified = tls_ && tls_->other;
+  if (tls_ && !is_certified && !has_token(theirs)) {
+    note_tls_failure(tls_failure::no_certificate,
+                     make_error(errc::unauthenticated, "it has no certificate",
+                                "clients need a word, or --tls-ca, --tls-cert and --tls-key"));
+    return refuse(make_error(errc::unauthenticated, "it requires a certificate from this side"));
+  }
+  if (const auto wrong = is_certified ? judge_certificate(theirs, *tls_->other) : std::nullopt) {
+    note_tls_failure(tls_failure::wrong_identity, *wrong);
+    return refuse(*wrong);
+  }
+  const auto is = standing_of(theirs.role == peer_role::peer ? theirs.node : node_id{});
+  if (is == peer_standing::member && misses_us(theirs, configured_identity(config_)))
+    owner_.on_missed(*this, theirs.cluster);
+  if (const auto wrong = judge_dialler(theirs, configured_identity(config_))) return refuse(*wrong);
+  if (is == peer_standing::stranger) {
+    const auto why = not_noted(config_.self, theirs.node);
+    note_tls_failure(tls_failure::wrong_identity, why);
+    return refuse(why);
+  }
+  if (const auto why = owner_.why_no_clients(); why && theirs.role == peer_role::client)
+    return refuse(*why);
+  info_.role = theirs.role;
+  if (tls_) info_.shown = shown_by(*tls_, theirs);
+  info_.chan = theirs.chan;
+  info_.node = theirs.role == peer_role::peer ? theirs.node : node_id{};
+  info_.level = theirs.level;
+  if (const auto where = address::parse(theirs.advertise)) info_.listens = *where;
+  if (!owner_.let_in(*this))
+    return refuse(make_error(errc::overloaded, "this node has too many connections"));
+  packs_ = theirs.role == peer_role::peer && theirs.packs;
+  if (theirs.role == peer_role::peer) conn_.trust();
+  auto ours = own_hello(config_);
+  ours.chan = theirs.chan;
+  conn_.send_hello(encode_hello(ours));
+  if (info_.role == peer_role::peer && is_stream(info_.chan)) return hand_over();
+  announce();
+}
+
+/// Without TLS, and of a client, there is nothing to ask.
+peer_standing session::standing_of(node_id peer) {
+  return tls_ && peer ? owner_.standing_of(peer, tls_->key) : peer_standing::member;
+}
+
+void session::hand_over() {
+  auto stream = conn_.hand_over();
+  if (!stream) return;
+  shared_.counters.established.add();
+  owner_.on_stream(*this, std::move(stream));
+}
+
+void session::greet_listener(const hello& theirs) {
+  auto wrong = judge_listener(theirs, configured_identity(config_), info_.node);
+  auto forged = tls_ ? judge_certificate(theirs, *tls_->other) : std::nullopt;
+  const auto is = standing_of(info_.node);
+  if (!forged && is == peer_standing::stranger) forged = not_noted(config_.self, info_.node);
+  // Whose word would end this node has to be who it says, and a member.
+  if (wrong && wrong->code == errc::conflict && is == peer_standing::removed)
+    wrong->code = errc::permission_denied;
+  if (wrong && !(forged && wrong->code == errc::conflict)) {
+    owner_.on_refused(*this, *wrong);
+    return conn_.close(close_reason::refused);
+  }
+  if (forged) {
+    note_tls_failure(tls_failure::wrong_identity, *forged);
+    return conn_.close(close_reason::refused);
+  }
+  if (tls_) info_.shown = shown_by(*tls_, theirs);
+  packs_ = theirs.packs;
+  info_.level = theirs.level;
+  round_trip_.note(shared_.io.now_ns() - hello_ns_);
+  announce();
+}
+
+void session::note_tls_failure(tls_failure what, const error& why) {
+  shared_.counters.tls_failures[static_cast<std::size_t>(what)].add();
+  owner_.on_refused(*this, why);
+}
+
+void session::refuse(const error& why) {
+  if (!owner_.may_wait_until_told(*this)) return conn_.close(close_reason::refused);
+  auto ours = own_hello(config_);
+  ours.refusal = why.code;
+  ours.refusal_message = why.message;
+  conn_.send_hello(encode_hello(ours));
+  finish(close_reason::refused);
+}
+
+void session::announce() {
+  shared_.io.cancel(deadline_);
+  conn_.set_open();
+  announced_ = true;
+  shared_.counters.established.add();
+  shared_.counters.connections.add();
+  owner_.on_ready(*this);
+}
+
+// Answers pings and takes their answers; what is left is for the handler.
+void session::take_pings(std::vector<frame_ptr>& frames) {
+  const auto is_ping = [this](const frame_ptr& f) {
+    const auto& h = f->header();
+    if (h.kind != frame_kind::hello) return false;
+    if (h.length != 0) {
+      conn_.close(close_reason::bad_frame);  // a second handshake
+    } else if (h.deadline_ms != 0) {
+      // Refused only when the queue is full: then the other side has worse to worry about.
+      (void)conn_.send(ping_frame(h.request, false), ping_key);
+    } else if (h.request.value() == ping_ns_ && ping_ns_ != 0) {
+      round_trip_.note(heard_ns_ - ping_ns_);
+      ping_ns_ = 0;
+    }
+    return true;
+  };
+  std::erase_if(frames, is_ping);
+}
+
+void session::ping(std::uint64_t now_ns) {
+  if (conn_.send(ping_frame(request_id{now_ns}, true), ping_key)) ping_ns_ = now_ns;
+}
+
+// A frame that does not come to its end takes memory and brings nothing, on its way in as on its
+// way out. Counted from the tick that saw it first.
+bool session::is_too_slow(std::uint64_t now_ns) {
+  const auto max_ns = config_.frame_timeout_ms * ns_per_ms;
+  const auto lasts = [&](slow_frame& seen, std::uint64_t frame) {
+    if (frame != seen.frame) seen = {frame, now_ns};
+    return frame != 0 && now_ns - seen.since_ns > max_ns;
+  };
+  const bool in = lasts(coming_, conn_.half_frame());
+  const bool out = lasts(leaving_, conn_.waiting_frame());
+  return in || out;
+}
+
+void session::tick(std::uint64_t now_ns) {
+  if (!open()) return;
+  if (info_.role == peer_role::client && owner_.why_no_clients())
+    return conn_.close(close_reason::refused);
+  if (info_.role == peer_role::client && is_too_slow(now_ns))
+    return conn_.close(close_reason::frame_timeout);
+  const std::uint64_t silence_max_ns = config_.ping_timeout_ms * ns_per_ms;
+  if (info_.outgoing && info_.chan == channel::main) {
+    if (ping_ns_ == 0) return ping(now_ns);
+    if (now_ns - ping_ns_ > silence_max_ns) conn_.close(close_reason::unresponsive);
+  } else if (info_.outgoing) {
+    const bool idle =
+        conn_.queued_bytes() == 0 && now_ns - used_ns_ > config_.bulk_idle_ms * ns_per_ms;
+    if (idle) conn_.close(close_reason::idle);
+  } else if (info_.role == peer_role::peer && info_.chan == channel::main) {
+    // The peer pings us; twice its patience, because its interval need not be ours.
+    if (now_ns - heard_ns_ > 2 * silence_max_ns) conn_.close(close_reason::unresponsive);
+  } else if (half_closed_ns_ != 0 && now_ns - half_closed_ns_ > half_closed_max_ns) {
+    conn_.close(close_reason::peer_closed);
+  }
+}
+
+void session::arm_deadline(std::uint32_t ms, close_reason reason) {
+  auto& io = shared_.io;
+  io.cancel(deadline_);
+  deadline_ = io.after(ms * ns_per_ms, [this, reason] { conn_.close(reason); });
+}
+
+}  // namespace blixard::net

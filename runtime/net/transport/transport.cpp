@@ -1,0 +1,372 @@
+#include "runtime/net/transport/transport.hpp"
+
+#include <sys/epoll.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "runtime/base/os/durations.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+#include "runtime/net/transport/handshake.hpp"
+
+namespace blixard::net {
+namespace {
+
+constexpr int accepts_per_turn = 64;
+// A handshake costs as much as some thousand frames: strangers get that many of a turn, not more.
+constexpr int tls_accepts_per_turn = 8;
+constexpr std::uint64_t accept_pause_ns = 100 * ns_per_ms;
+// Who looks for a member tries again within backoff_max_ms.
+constexpr std::uint64_t missed_for_ns = 10'000 * ns_per_ms;
+
+// What a node with TLS answers to one that speaks without: nothing about the cluster.
+std::string plain_answer_of(node_id self) {
+  hello refusal;
+  refusal.role = peer_role::peer;
+  refusal.node = self;
+  refusal.refusal = errc::unauthenticated;
+  refusal.refusal_message =
+      "node " + to_string(self) + " speaks TLS only: --tls-ca, --tls-cert and --tls-key are needed";
+  const auto frame = encode_hello(refusal);
+  const auto header = encode(frame->header());
+  std::string out(reinterpret_cast<const char*>(header.data()), header.size());
+  out += frame->body().text();
+  return out;
+}
+
+}  // namespace
+
+transport::transport(loop& l, routing::buffer_pool& pool, transport_handler& handler,
+                     transport_config config)
+    : loop_(l),
+      handler_(handler),
+      config_(std::move(config)),
+      shared_(l, pool, config_.inbound),
+      dialler_(shared_, config_, handler,
+               [this](const auto& about, unique_fd fd) -> session& {
+                 return open(about, std::move(fd));
+               }),
+      doorkeeper_(shared_, config_, handler, dialler_) {
+  CHECK_GT(config_.frame_max_bytes, 0u);
+  CHECK_GE(config_.send_queue_max_bytes, 16u);
+  CHECK_GT(config_.ping_interval_ms, 0u);
+  shared_.counters.clients_max.set(config_.clients_max);
+  loop_.add_hook(*this);
+  tick_ = loop_.every(config_.ping_interval_ms * ns_per_ms, [this] { tick(); });
+  if (!config_.tls) return;
+  tls_scratch_.make();
+  tls_plain_answer_ = plain_answer_of(config_.self);
+}
+
+transport::~transport() {
+  dialler_.stop();
+  loop_.cancel(tick_);
+  loop_.cancel(resume_accepting_);
+  loop_.cancel(linger_);
+  for_each_session([](session& s) { s.close(close_reason::local); });
+  if (listening_) loop_.unwatch(listener_.get());
+  loop_.remove_hook(*this);
+}
+
+// ---------------------------------------------------------------- the listener
+
+tl::expected<address, error> transport::listen() {
+  CHECK(!listener_);
+  auto fd = listen_on(config_.bind);
+  if (!fd) return tl::unexpected(std::move(fd.error()));
+  if (const int code = loop_.watch(fd->get(), EPOLLIN, *this); code != 0)
+    return tl::unexpected(make_error(
+        errc::unavailable, "cannot watch " + config_.bind.to_string() + ": " + system_text(code)));
+  listener_ = std::move(*fd);
+  listening_ = true;
+  const auto where = local_endpoint(listener_.get());
+  if (config_.advertise.empty() && can_be_dialled(where)) config_.advertise = where.to_string();
+  return where;
+}
+
+void transport::on_io(std::uint32_t) noexcept {
+  const int most = config_.tls ? tls_accepts_per_turn : accepts_per_turn;
+  for (int i = 0; i < most; ++i) {
+    auto next = accept_one(listener_.get());
+    if (!next) {
+      const bool exhausted = next.error() == EMFILE || next.error() == ENFILE ||
+                             next.error() == ENOBUFS || next.error() == ENOMEM;
+      if (exhausted) pause_accepting();
+      if (next.error() == ECONNABORTED || next.error() == EINTR) continue;
+      return;
+    }
+    shared_.counters.accepted.add();
+    auto& s = open({.remote = next->remote}, std::move(next->fd));
+    doorkeeper_.came(s);
+    if (!s.start(config_.handshake_timeout_ms)) s.close(close_reason::io_error);
+  }
+}
+
+// Out of descriptors or memory: the listener stays readable, and without a pause the loop would
+// turn for nothing.
+void transport::pause_accepting() {
+  shared_.counters.accept_pauses.add();
+  loop_.unwatch(listener_.get());
+  listening_ = false;
+  resume_accepting_ = loop_.after(accept_pause_ns, [this] {
+    if (listener_) listening_ = loop_.watch(listener_.get(), EPOLLIN, *this) == 0;
+    if (listener_ && !listening_) CHECK(false);
+  });
+}
+
+// ---------------------------------------------------------------- sessions
+
+session& transport::open(connection_info about, unique_fd fd) {
+  tune_stream_socket(fd.get(), config_.ping_timeout_ms);
+  std::size_t at = table_.size();
+  if (free_places_.empty()) {
+    CHECK_LE(at, place_mask);
+    table_.emplace_back();
+  } else {
+    at = free_places_.back();
+    free_places_.pop_back();
+  }
+  about.id = connection_id{++serial_ << place_bits | at};
+  std::unique_ptr<byte_stream> stream;
+  std::shared_ptr<tls_outcome> outcome;
+  if (config_.tls) {
+    outcome = std::make_shared<tls_outcome>();
+    tls_stream_options options{
+        .dials = about.outgoing, .meant = {}, .plain_answer = tls_plain_answer_};
+    if (about.outgoing) options.meant = about.node;
+    stream = std::make_unique<tls_stream>(
+        std::move(fd), options, config_.tls->context(loop_.now_ns()).get(), tls_scratch_, outcome);
+  } else {
+    stream = make_socket_stream(std::move(fd));
+  }
+  session_owner& owner = *this;
+  table_[at] = std::make_unique<session>(owner, shared_, config_, about, std::move(stream),
+                                         std::move(outcome));
+  return *table_[at];
+}
+
+session* transport::find(connection_id id) const noexcept {
+  const auto at = id.value() & place_mask;
+  if (at >= table_.size() || !table_[at] || table_[at]->info().id != id) return nullptr;
+  return table_[at].get();
+}
+
+// Also those that are opened meanwhile.
+template <class F>
+void transport::for_each_session(F&& f) {
+  for (std::size_t i = 0; i < table_.size(); ++i)
+    if (table_[i]) f(*table_[i]);
+}
+
+cluster_id transport::missed_by() const {
+  const bool is_fresh = missed_by_ && loop_.now_ns() - missed_ns_ < missed_for_ns;
+  return is_fresh && dialler_.peers().empty() ? missed_by_ : cluster_id{};
+}
+
+std::optional<error> transport::why_no_clients() const {
+  const auto by = missed_by();
+  if (!by) return std::nullopt;
+  return make_error(
+      errc::unavailable,
+      "members of cluster " + hex_digits(by.value()) + " look for node " + to_string(config_.self) +
+          " here, but this node is the only member of a different cluster. Was its data directory "
+          "not mounted when it started? To keep this new cluster, run `cluster remove " +
+          to_string(config_.self) + "` on the other nodes");
+}
+
+void transport::on_missed(session& s, cluster_id by) {
+  const bool is_known = static_cast<bool>(missed_by());
+  missed_by_ = by;
+  missed_ns_ = loop_.now_ns();
+  const auto why = why_no_clients();
+  if (!why || is_known) return;
+  doorkeeper_.refused(s, *why);
+  // Clients that came a moment before go now, not at their next tick.
+  for_each_session([&](session& other) {
+    if (&other != &s && other.info().role == peer_role::client) other.tick(missed_ns_);
+  });
+}
+
+void transport::on_refused(session& s, const error& why) {
+  if (s.info().outgoing)
+    dialler_.refused(s, why);
+  else
+    doorkeeper_.refused(s, why);
+}
+
+void transport::on_ready(session& s) {
+  const auto& who = s.info();
+  if (who.outgoing) dialler_.came_up(s);
+  handler_.on_connected(who);
+  if (who.outgoing || who.role != peer_role::peer || who.chan != channel::main) return;
+  dialler_.hear_of(who.node, who.listens);
+  dialler_.is_back(who.node);
+}
+
+void transport::on_frames(session& s, std::span<const frame_ptr> frames) {
+  handler_.on_frames(s.info(), frames);
+}
+
+void transport::on_closed(session& s) {
+  if (s.announced()) shared_.counters.connections.sub(1);
+  closed_.push_back(&s);
+  if (s.info().outgoing)
+    dialler_.lost(s);
+  else
+    doorkeeper_.left(s);
+}
+
+// ---------------------------------------------------------------- clients without a socket
+
+connection_id transport::open_inner(const address& remote, std::shared_ptr<const proof> shown,
+                                    std::shared_ptr<inner_client> client) {
+  const connection_id id{++serial_ << place_bits};  // no session has that serial number
+  inner_.emplace(id,
+                 inner{{.id = id, .remote = remote, .shown = std::move(shown)}, std::move(client)});
+  return id;
+}
+
+tl::expected<void, error> transport::receive_inner(connection_id from, const frame_ptr& f) {
+  if (auto why = why_no_clients()) return tl::unexpected(std::move(*why));
+  const auto it = inner_.find(from);
+  if (it == inner_.end())
+    return tl::unexpected(
+        make_error(errc::unavailable, "the node has closed the connection", "try again"));
+  handler_.on_frames(it->second.about, std::span<const frame_ptr>(&f, 1));
+  return {};
+}
+
+// ---------------------------------------------------------------- sending
+
+bool transport::send(connection_id to, frame_ptr f, std::uint64_t supersede_key) {
+  session* s = find(to);
+  if (const auto it = s == nullptr ? inner_.find(to) : inner_.end(); it != inner_.end()) {
+    it->second.client->take(std::move(f));
+    return true;
+  }
+  if (s == nullptr || !s->open()) {
+    shared_.counters.of(f->header().cls).dropped_frames.add();
+    return false;
+  }
+  if (s->send(std::move(f), supersede_key) && !doorkeeper_.has_too_much(*s)) return true;
+  if (s->info().role == peer_role::client) s->close(close_reason::send_queue_full);
+  return false;
+}
+
+bool transport::send_to(node_id to, channel c, frame_ptr f, std::uint64_t supersede_key) {
+  if (session* s = dialler_.reach(to, c)) return s->send(std::move(f), supersede_key);
+  shared_.counters.of(f->header().cls).dropped_frames.add();
+  return false;
+}
+
+std::size_t transport::room(node_id to, channel c, priority cls) const {
+  const session* s = dialler_.find(to, c);
+  return s == nullptr ? 0 : s->conn().room(cls);
+}
+
+bool transport::takes_answers(connection_id to) const {
+  if (const session* s = find(to)) return doorkeeper_.takes_answers(*s);
+  const auto it = inner_.find(to);
+  return it != inner_.end() && it->second.client->takes_answers();
+}
+
+bool transport::takes_answers(node_id to) const {
+  const session* s = dialler_.find(to, channel::main);
+  return s != nullptr && doorkeeper_.takes_answers(*s);
+}
+
+bool transport::connected(node_id id) const {
+  const session* s = dialler_.find(id, channel::main);
+  return s != nullptr && s->announced();
+}
+
+std::optional<connection_info> transport::info(connection_id id) const {
+  if (const auto it = inner_.find(id); it != inner_.end()) return it->second.about;
+  const session* s = find(id);
+  if (s == nullptr || !s->announced()) return std::nullopt;
+  return s->info();
+}
+
+void transport::close(connection_id id) {
+  if (session* s = find(id)) s->close(close_reason::local);
+  const auto gone = inner_.extract(id);
+  if (gone.empty()) return;
+  handler_.on_disconnected(gone.mapped().about, close_reason::local);
+  gone.mapped().client->on_closed();
+}
+
+void transport::key_replaced(node_id id) {
+  for_each_session([id](session& s) {
+    if (s.announced() && s.info().node == id) s.close(close_reason::replaced);
+  });
+  handler_.on_streams_void(id);
+}
+
+void transport::set_level(std::uint32_t level) {
+  if (std::exchange(config_.level, level) >= level) return;
+  for_each_session([level](session& s) {
+    const bool is_peer = s.announced() && s.info().role == peer_role::peer;
+    if (is_peer && s.info().level < level) s.close(close_reason::refused);
+  });
+}
+
+// ---------------------------------------------------------------- time and turns
+
+void transport::tick() {
+  const auto now = loop_.now_ns();
+  // Also where nobody connects: whoever has put a wrong file there wants to hear of it soon.
+  if (config_.tls) (void)config_.tls->context(now);
+  for_each_session([now](session& s) { s.tick(now); });
+}
+
+// What was queued in this turn leaves; what was closed in it is reported and deleted. A report may
+// queue and close more, hence the loop; it ends because every round deletes connections.
+void transport::end_of_turn() noexcept {
+  while (!dirty_.empty() || !closed_.empty()) {
+    scratch_.swap(dirty_);
+    for (session* s : scratch_) s->flush();
+    scratch_.clear();
+    release_closed();
+  }
+  shared_.turn_read_bytes = 0;
+  if (stopped_) finish_shutdown();
+}
+
+// A closed connection accepts no frames, so it cannot have become dirty again since it was flushed.
+void transport::release_closed() {
+  const auto gone = std::exchange(closed_, {});
+  for (session* s : gone) {
+    if (s->announced()) handler_.on_disconnected(s->info(), s->why_closed());
+    const auto at = s->info().id.value() & place_mask;
+    table_[at].reset();
+    free_places_.push_back(at);
+  }
+}
+
+void transport::shutdown(std::uint32_t linger_ms, std::function<void()> done) {
+  CHECK(!stopped_);
+  stopped_ = std::move(done);
+  if (listening_) loop_.unwatch(listener_.get());
+  listening_ = false;
+  loop_.cancel(resume_accepting_);
+  listener_.reset();
+  dialler_.stop();
+  for_each_session([](session& s) { s.finish(close_reason::local); });
+  linger_ = loop_.after(linger_ms * ns_per_ms, [this] {
+    for_each_session([](session& s) { s.close(close_reason::local); });
+  });
+}
+
+void transport::finish_shutdown() {
+  const bool all_gone = std::ranges::none_of(table_, [](const auto& s) { return s != nullptr; });
+  if (!all_gone) return;
+  loop_.cancel(linger_);
+  std::exchange(stopped_, nullptr)();
+}
+
+}  // namespace blixard::net

@@ -1,0 +1,231 @@
+#include "runtime/network/host/conflicts.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <sstream>
+
+#include "messages/domain/vm_incoming.hpp"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/network/host/kernel_settings.hpp"
+#include "runtime/network/host/links.hpp"
+#include "runtime/network/plan/tools.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+
+namespace blixard::network {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// Sockets on these ports that wait for others, by inode: a table of /proc/net.
+void find_listeners(const char* table, bool udp, const std::set<host_port>& wanted,
+                    std::map<std::string, host_port>& out) {
+  std::ifstream file{std::string{"/proc/net/"} + table};
+  std::string line;
+  std::getline(file, line);  // titles
+  while (std::getline(file, line)) {
+    std::istringstream words{line};
+    std::string number, local, remote, state, skipped, inode;
+    words >> number >> local >> remote >> state;
+    for (int i = 0; i < 5; ++i) words >> skipped;
+    words >> inode;
+    const auto colon = local.rfind(':');
+    if (!words || colon == std::string::npos || state != (udp ? "07" : "0A")) continue;
+    std::uint16_t port = 0;
+    std::from_chars(local.data() + colon + 1, local.data() + local.size(), port, 16);
+    if (wanted.contains({port, udp})) out["socket:[" + inode + "]"] = {port, udp};
+  }
+}
+
+}  // namespace
+
+std::set<host_port> wanted_ports(const picture& all, node_id self) {
+  std::set<host_port> out;
+  all.each_vm([&](const pb::Vm& vm) {
+    for (const auto& p : vm.spec().publish())
+      out.insert({static_cast<std::uint16_t>(p.host()), p.udp()});
+    if (node_id{vm.node()} != self) return;
+    for (const auto& p : vm.spec().ports())
+      out.insert({static_cast<std::uint16_t>(p.host()), false});
+  });
+  return out;
+}
+
+std::set<std::uint16_t> hidden_ports(const picture& all, node_id self) {
+  std::map<std::uint32_t, std::uint64_t> published;  // by which VM
+  all.each_vm([&](const pb::Vm& vm) {
+    for (const auto& p : vm.spec().publish())
+      if (!p.udp()) published.emplace(p.host(), vm.id());
+  });
+  std::set<std::uint16_t> out;
+  all.each_vm([&](const pb::Vm& vm) {
+    if (node_id{vm.node()} != self) return;
+    for (const auto& p : vm.spec().ports())
+      if (const auto other = published.find(p.host()); other != published.end())
+        if (other->second != vm.id()) out.insert(static_cast<std::uint16_t>(p.host()));
+  });
+  return out;
+}
+
+std::map<host_port, std::string> taken_ports(const std::set<host_port>& wanted) {
+  std::map<host_port, std::string> out;
+  if (wanted.empty()) return out;
+  std::map<std::string, host_port> sockets;
+  for (const char* table : {"tcp", "tcp6"}) find_listeners(table, false, wanted, sockets);
+  for (const char* table : {"udp", "udp6"}) find_listeners(table, true, wanted, sockets);
+  if (sockets.empty()) return out;
+  // On some the node itself answers its guests, at their links alone.
+  const auto is_of_links = [](const host_port& p) {
+    return p.number == 53 || (p.udp && p.number == 67);
+  };
+  std::map<host_port, std::string> owners;
+  std::set<std::string> ours;
+  std::error_code failed;
+  for (const auto& process : fs::directory_iterator{"/proc", failed}) {
+    const auto pid = process.path().filename().string();
+    if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
+    std::error_code gone;
+    for (fs::directory_iterator fd{process.path() / "fd", gone}, end; !gone && fd != end;
+         fd.increment(gone)) {
+      const auto known = sockets.find(fs::read_symlink(fd->path(), failed).string());
+      if (known == sockets.end()) continue;
+      if (pid == std::to_string(::getpid()) && is_of_links(known->second)) {
+        ours.insert(known->first);
+        continue;
+      }
+      std::string name;
+      std::getline(std::ifstream{process.path() / "comm"}, name);
+      owners[known->second] = name + " (process " + pid + ")";
+    }
+  }
+  for (const auto& [inode, port] : sockets)
+    if (!ours.contains(inode)) out[port] = owners.contains(port) ? owners[port] : "a program";
+  return out;
+}
+
+// ---------------------------------------------------------------- addresses of others
+
+namespace {
+
+struct foreign_route {
+  ipv4_range to;
+  std::optional<ipv4> by_way_of;
+  std::string line;
+};
+
+/// Nothing: it is ours, or leads nowhere.
+std::optional<foreign_route> read_route(const std::string& line) {
+  std::istringstream words{line};
+  std::string to, word, shown;
+  words >> to;
+  for (const char* nowhere : {"unreachable", "blackhole", "prohibit", "throw"})
+    if (to == nowhere) return std::nullopt;
+  for (const char* kind : {"local", "broadcast", "multicast", "anycast", "unicast", "nat"})
+    if (to == kind) words >> to;
+  if (to == "default") to = "0.0.0.0/0";
+  const auto one = parse_ipv4(to);
+  const auto range = one ? std::optional{ipv4_range{*one, *one}} : parse_subnet(to);
+  if (!range) return std::nullopt;
+  foreign_route out{.to = *range, .by_way_of = {}, .line = to};
+  for (std::string before; words >> word; before = word) {
+    if (before == "proto" && word == std::to_string(route_protocol)) return std::nullopt;
+    if (before == "via") out.by_way_of = parse_ipv4(word);
+    if (before == "via") out.line += " via " + word;
+    if (before != "dev") continue;
+    if (is_our_link(word)) return std::nullopt;
+    out.line += " dev " + word;
+  }
+  return out;
+}
+
+/// The narrower route has a packet: a wider one is in nobody's way, unless the host needs one of
+/// the subnet's addresses for it.
+bool is_in_the_way(const foreign_route& r, const ipv4_range& subnet) {
+  return (subnet.has(r.to.first) && subnet.has(r.to.last)) ||
+         (r.by_way_of && subnet.has(*r.by_way_of));
+}
+
+}  // namespace
+
+std::string routes_of_host() {
+  return run_tool({find_tool("ip"), "-4", "-o", "route", "show", "table", "all"}).output;
+}
+
+std::set<std::string> links_to_outside(std::string_view routes) {
+  std::set<std::string> out;
+  std::istringstream lines{std::string{routes}};
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with("default ") || line.find(" table ") != std::string::npos) continue;
+    std::istringstream words{line};
+    for (std::string word, before; words >> word; before = word)
+      if (before == "dev") out.insert(word);
+  }
+  return out;
+}
+
+std::vector<std::string> settings_in_the_way(std::string_view routes) {
+  std::vector<std::string> out;
+  for (const auto& link : links_to_outside(routes)) {
+    // In this order: the setting for all links goes to 0 first, and is mended.
+    if (kernel_has("ipv4/conf/" + link + "/forwarding") != "0" ||
+        kernel_has("ipv4/ip_forward") != "1")
+      continue;
+    out.push_back("this host does not forward packets from " + link +
+                  ", so VMs get no answers from the outside: `sysctl net/ipv4/conf/" + link +
+                  "/forwarding=1` fixes that");
+  }
+  if (kernel_has("ipv4/conf/all/arp_ignore") == "8")
+    out.emplace_back(
+        "this host answers no ARP requests, so VMs do not find their gateway: "
+        "`sysctl net.ipv4.conf.all.arp_ignore=2` fixes that");
+  return out;
+}
+
+std::map<std::string, std::string> networks_of_others(
+    const std::vector<std::shared_ptr<const pb::Network>>& networks, std::string_view routes) {
+  std::map<std::string, std::string> out;
+  std::istringstream lines{std::string{routes}};
+  for (std::string line; std::getline(lines, line);) {
+    const auto route = read_route(line);
+    if (!route) continue;
+    for (const auto& n : networks)
+      if (const auto subnet = parse_subnet(n->subnet()); subnet && is_in_the_way(*route, *subnet))
+        out.try_emplace(n->name(),
+                        "the network '" + n->name() + "' (" + n->subnet() +
+                            ") is not available on this host, which has a conflicting route: " +
+                            route->line + "; choose another subnet, or remove that route");
+  }
+  if (out.contains(std::string{state::default_network}))
+    for (const auto& n : networks)
+      if (!n->subnet().empty())
+        out.try_emplace(n->name(),
+                        "the network '" + n->name() +
+                            "' is not available on this host: it needs the default network");
+  return out;
+}
+
+std::set<std::string> wanted_bridges(const picture& all, node_id self) {
+  std::map<std::string, std::string, std::less<>> known;
+  for (const auto& n : all.networks) known[n->name()] = n->bridge();
+  std::set<std::string> out;
+  all.each_vm([&](const pb::Vm& vm) {
+    if (node_id{vm.node()} != self && !comes_to(vm, self)) return;
+    for (const auto& nic : vm.nics()) {
+      const auto direct = state::bridge_itself(nic.network());
+      out.insert(direct ? direct->bridge() : known[nic.network()]);
+    }
+  });
+  out.erase("");
+  return out;
+}
+
+std::map<std::string, std::uint32_t> bridge_mtus(const std::set<std::string>& wanted) {
+  std::map<std::string, std::uint32_t> out;
+  for (const auto& name : wanted)
+    if (const auto mtu = mtu_of_bridge(name)) out[name] = *mtu;
+  return out;
+}
+
+}  // namespace blixard::network

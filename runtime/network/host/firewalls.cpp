@@ -1,0 +1,215 @@
+#include "runtime/network/host/firewalls.hpp"
+
+#include <algorithm>
+#include <fstream>
+#include <map>
+#include <set>
+#include <sstream>
+
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+/// What becomes of a packet that is like no other.
+enum class fate { goes_on, is_accepted, is_dropped };
+
+struct chain {
+  bool is_input = false;
+  bool is_forward = false;
+  bool drops = false;  // by its policy
+  std::vector<std::string> rules;
+};
+using chains = std::map<std::string, chain>;
+
+/// Words of a rule; what is in quotes is one.
+std::vector<std::string> words_of(std::string_view line) {
+  std::vector<std::string> out;
+  for (;;) {
+    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+    if (line.empty()) return out;
+    const auto behind_quotes = line.front() == '"' ? line.find('"', 1) : 0;
+    const auto end = std::min(line.find(' ', behind_quotes), line.size());
+    out.emplace_back(line.substr(0, end));
+    line.remove_prefix(end);
+  }
+}
+
+/// A rule without what only counts and logs.
+std::vector<std::string> essence_of(std::string_view rule) {
+  static const std::set<std::string> details{"packets", "bytes", "prefix", "level",
+                                             "group",   "flags", "snaplen"};
+  auto words = words_of(rule);
+  auto at = words.begin();
+  while (at != words.end() && (*at == "counter" || *at == "log")) {
+    ++at;
+    while (at != words.end() && details.contains(*at)) at += std::min<long>(2, words.end() - at);
+  }
+  words.erase(words.begin(), at);
+  return words;
+}
+
+/// `seen`: chains to which it has gone already, and which it has left.
+fate follow(const chains& all, const std::string& name, std::set<std::string>& seen) {
+  const auto it = all.find(name);
+  if (it == all.end() || !seen.insert(name).second) return fate::goes_on;
+  bool may_have_returned = false;
+  for (const auto& rule : it->second.rules) {
+    const auto words = essence_of(rule);
+    const auto what = words.empty() ? std::string{} : words[0];
+    if (what == "drop" || what == "reject")
+      return may_have_returned ? fate::goes_on : fate::is_dropped;
+    if (what == "accept") return fate::is_accepted;
+    if (what == "return") return fate::goes_on;
+    if (words.size() > 1 && (what == "jump" || what == "goto")) {
+      const auto there = follow(all, words[1], seen);
+      if (there != fate::goes_on) return there;
+      if (what == "goto") break;
+    }
+    // The rest is about some packets only.
+    may_have_returned = may_have_returned || (!words.empty() && words.back() == "return");
+  }
+  return it->second.drops ? fate::is_dropped : fate::goes_on;
+}
+
+/// One table, as nft lists it: what is in a chain stands further in than the chain.
+chains chains_of(const std::string& table) {
+  chains out;
+  chain* now = nullptr;
+  std::istringstream lines{table};
+  for (std::string line; std::getline(lines, line);) {
+    const auto words = words_of(line);
+    if (!line.starts_with("\t\t"))
+      now = words.size() > 1 && words[0] == "chain" ? &out[words[1]] : nullptr;
+    else if (now != nullptr && line.find(" hook ") == std::string::npos)
+      now->rules.push_back(line);
+    else if (now != nullptr)
+      *now = {.is_input = line.find("hook input") != std::string::npos,
+              .is_forward = line.find("hook forward") != std::string::npos,
+              .drops = line.find("policy drop") != std::string::npos,
+              .rules = {}};
+  }
+  return out;
+}
+
+/// How administrators open it for good, program by program.
+struct opener {
+  std::string name;     // of the firewall; empty: one that has no program of its own
+  std::string in;       // what comes from VMs and other hosts
+  std::string through;  // what is forwarded
+};
+
+opener opener_of(const wall& w, const host& here) {
+  const auto port = std::to_string(main_port(here));
+  if (w.table == "inet firewalld") {
+    const std::string all = "`firewall-cmd --permanent --zone=trusted --add-interface=bx+`, ";
+    return {
+        "firewalld",
+        all + "`firewall-cmd --permanent --add-port=" + port + "/udp` and `firewall-cmd --reload`",
+        all + "and `firewall-cmd --reload`"};
+  }
+  if (w.text.find("chain ufw") != std::string::npos)
+    return {"ufw", "`ufw allow in on bxt+` and `ufw allow " + port + "/udp`",
+            "`ufw route allow in on bx+` and `ufw route allow out on bx+`"};
+  const auto insert = [&](const std::string& to) {
+    return "`nft insert rule " + w.table + " " + to;
+  };
+  const auto in = insert(w.input);
+  const auto forward = insert(w.forward);
+  return {{},
+          w.table.starts_with("ip6 ")
+              ? in + " iifname \"bxt*\" meta l4proto { ipv6-icmp, udp } accept`"
+              : in +
+                    " iifname \"bxt*\" meta l4proto { tcp, udp } th dport { 53, 67 } accept` and " +
+                    in + " udp dport " + port + " accept`",
+          forward + " iifname \"bx*\" accept` and " + forward + " oifname \"bx*\" accept`"};
+}
+
+/// The same for what stays on a bridge, which is forwarded from it to itself. firewalld lets that
+/// through by its own choice.
+std::string opener_of(const wall& w, const std::string& bridge) {
+  if (w.text.find("chain ufw") != std::string::npos)
+    return "`ufw route allow in on " + bridge + " out on " + bridge + "`";
+  return "`nft insert rule " + w.table + " " + w.forward + " iifname \"" + bridge +
+         "\" oifname \"" + bridge + "\" accept`";
+}
+
+/// Of which the firewalls of IPv4, or IPv6, see what stays on them.
+std::set<std::string> bridges_seen_by(const std::string& family, const host& here) {
+  const auto is_on = [](const std::string& setting) {
+    std::string value;
+    std::ifstream{"/proc/sys/net/bridge/" + setting} >> value;
+    return value == "1";
+  };
+  std::set<std::string> out;
+  if ((family != "ip6" && is_on("bridge-nf-call-iptables")) ||
+      (family != "ip" && is_on("bridge-nf-call-ip6tables")))
+    for (const auto& [name, mtu] : here.bridges) out.insert(name);
+  return out;
+}
+
+}  // namespace
+
+std::optional<wall> wall_in(const std::string& table) {
+  // Behind a warning that another program manages it.
+  const auto begin = table.starts_with("table ") ? 0 : table.find("\ntable ") + 1;
+  const auto head = words_of(table.substr(begin, table.find('\n', begin) - begin));
+  if (head.size() < 3 || head[0] != "table") return std::nullopt;
+  wall out{.table = head[1] + " " + head[2], .input = {}, .forward = {}, .text = table};
+  const auto all = chains_of(table);
+  for (const auto& [name, c] : all) {
+    std::set<std::string> seen;
+    if (!(c.is_input || c.is_forward) || follow(all, name, seen) != fate::is_dropped) continue;
+    (c.is_input ? out.input : out.forward) = name;
+  }
+  return out.input.empty() && out.forward.empty() ? std::nullopt : std::optional(out);
+}
+
+std::vector<std::string> complaints_about(const wall& w, const host& here,
+                                          const std::set<std::string>& bridges) {
+  std::vector<std::string> out;
+  const auto opener = opener_of(w, here);
+  const auto has = [&](const std::string& what) { return w.text.find(what) != std::string::npos; };
+  const auto whose = [&](const std::string& chain) {
+    return (opener.name.empty() ? "the chain '" + w.table + " " + chain + "' of another program"
+                                : "the firewall of this host (" + opener.name + ")") +
+           " drops ";
+  };
+  // Somebody has mended it, there or in a chain that it calls.
+  const bool lets_guests_in = has("iifname \"bx") || has("dport 67");
+  const bool lets_hosts_in =
+      w.table.starts_with("ip6 ") || has(" " + std::to_string(main_port(here)));
+  if (!w.input.empty() && !(lets_guests_in && lets_hosts_in))
+    out.push_back(whose(w.input) +
+                  "incoming packets, so VMs get no address, no DNS answers and no traffic from "
+                  "other hosts: " +
+                  opener.in + " let them through");
+  if (!w.forward.empty() && !has("oifname \"bx") && !(w.table == "inet firewalld" && has("\"bx")))
+    out.push_back(whose(w.forward) + "forwarded packets, which cuts VMs off: " + opener.through +
+                  " let them through");
+  if (w.forward.empty() || w.table == "inet firewalld") return out;
+  for (const auto& bridge : bridges)
+    if (!has("iifname \"" + bridge + "\" oifname \"" + bridge + "\""))
+      out.push_back(whose(w.forward) + "packets within the bridge '" + bridge +
+                    "' as well, which cuts its VMs off: " + opener_of(w, bridge) +
+                    " lets them through");
+  return out;
+}
+
+std::vector<std::string> firewalls_in_the_way(const host& here) {
+  std::vector<std::string> out;
+  const auto nft = find_tool("nft");
+  std::istringstream tables{run_tool({nft, "list", "tables"}).output};
+  for (std::string line; std::getline(tables, line);) {
+    const auto words = words_of(line);
+    if (words.size() < 3 || words[2] == "blixard") continue;
+    if (words[1] != "ip" && words[1] != "inet" && !(words[1] == "ip6" && here.has_ipv6)) continue;
+    const auto w = wall_in(run_tool({nft, "-t", "list", "table", words[1], words[2]}).output);
+    if (!w) continue;
+    const auto found = complaints_about(*w, here, bridges_seen_by(words[1], here));
+    out.insert(out.end(), found.begin(), found.end());
+  }
+  return out;
+}
+
+}  // namespace blixard::network

@@ -1,0 +1,161 @@
+#include "runtime/network/host/kernel_events.hpp"
+
+#include <arpa/inet.h>
+#include <netinet/in.h>
+// Behind the one above, which they make room for.
+#include <linux/fib_rules.h>
+#include <linux/if_addr.h>
+#include <linux/netconf.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <unistd.h>
+
+#include <array>
+#include <fstream>
+
+#include "runtime/network/plan/desired_state.hpp"
+
+namespace blixard::network {
+namespace {
+
+constexpr std::string_view our_table = "blixard";
+
+attributes behind(std::size_t head, const kernel_message& m) {
+  return attributes{m.body.substr(std::min(m.body.size(), head))};
+}
+
+/// It stands behind the messages of a change, and says whose that was.
+bool ends_change(const kernel_message& m) { return (m.type & 0xFFU) == NFT_MSG_NEWGEN; }
+
+/// All messages about a table begin with its name.
+bool is_about_our_table(const kernel_message& m) {
+  const auto family = read_as<nfgenmsg>(m.body).nfgen_family;
+  return (family == NFPROTO_IPV4 || family == NFPROTO_IPV6 || family == NFPROTO_BRIDGE) &&
+         behind(sizeof(nfgenmsg), m).text(NFTA_TABLE_NAME) == our_table;
+}
+
+std::string link_name(unsigned index) {
+  std::array<char, IF_NAMESIZE> name{};
+  return ::if_indextoname(index, name.data()) == nullptr ? std::string{} : name.data();
+}
+
+/// What has gone of ours; nothing: it is about something else.
+bool takes_away(const kernel_message& m, part& what) {
+  switch (m.type) {
+    case RTM_DELROUTE:
+      what = part::routes;
+      return read_as<rtmsg>(m.body).rtm_protocol == route_protocol;
+    case RTM_DELRULE:
+      what = part::routes;
+      return behind(sizeof(fib_rule_hdr), m).number<std::uint8_t>(FRA_PROTOCOL) == route_protocol;
+    case RTM_DELADDR:
+      what = part::routes;
+      return is_our_link(link_name(read_as<ifaddrmsg>(m.body).ifa_index));
+    case RTM_DELLINK:
+    case RTM_NEWLINK:
+      what = part::links;
+      return is_our_link(behind(sizeof(ifinfomsg), m).text(IFLA_IFNAME)) &&
+             (m.type == RTM_DELLINK || (read_as<ifinfomsg>(m.body).ifi_flags & IFF_UP) == 0);
+    case RTM_NEWNETCONF: {
+      what = part::forwarding;
+      const auto on = behind(sizeof(netconfmsg), m).find(NETCONFA_FORWARDING);
+      return !on.empty() && read_as<int>(on) == 0;
+    }
+    default:
+      return false;
+  }
+}
+
+}  // namespace
+
+std::string name_of_process(std::uint32_t pid, std::string known) {
+  const auto folder = "/proc/" + std::to_string(pid) + "/";
+  if (known.empty()) std::getline(std::ifstream{folder + "comm"}, known);
+  // Its control group ends with the service: "0::/system.slice/nftables.service".
+  constexpr std::string_view service = ".service";
+  std::string group;
+  std::getline(std::ifstream{folder + "cgroup"}, group);
+  const auto unit = group.substr(group.rfind('/') + 1);
+  if (pid == 0 || !unit.ends_with(service) || unit.starts_with("user@")) return known;
+  const auto name = unit.substr(0, unit.size() - service.size());
+  return known.empty() || name == known ? name : name + " (" + known + ")";
+}
+
+std::string name_of_sender(std::uint32_t port, const char* networkd) {
+  return port == 1 && ::access(networkd, F_OK) == 0 ? "systemd-networkd" : name_of_process(port);
+}
+
+kernel_news::kernel_news() : tables_(NETLINK_NETFILTER), rest_(NETLINK_ROUTE) {
+  hears_all_ = tables_.join(NFNLGRP_NFTABLES);
+  for (const unsigned group :
+       {RTNLGRP_LINK, RTNLGRP_IPV4_IFADDR, RTNLGRP_IPV6_IFADDR, RTNLGRP_IPV4_ROUTE,
+        RTNLGRP_IPV6_ROUTE, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF})
+    hears_all_ = rest_.join(group) && hears_all_;
+  for (const unsigned group : {RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE}) (void)rest_.join(group);
+}
+
+void kernel_news::take_tables(news& out) {
+  bool is_hurt = false;
+  const auto hear = [&](const kernel_message& m) {
+    const auto all = behind(sizeof(nfgenmsg), m);
+    if (ends_change(m)) {
+      if (std::exchange(is_hurt, false))
+        out.by[part::table] = name_of_process(ntohl(all.number<std::uint32_t>(NFTA_GEN_PROC_PID)),
+                                              all.text(NFTA_GEN_PROC_NAME));
+      return;
+    }
+    const bool is_our_own = is_about_our_table(m);
+    is_hurt = is_hurt || is_our_own;
+    out.of_table = out.of_table || is_our_own;
+    out.of_others = out.of_others || !is_our_own;
+  };
+  if (tables_.take_news(hear)) return;
+  out.is_guess = !out.of_table;
+  out.of_table = out.of_others = true;
+}
+
+void kernel_news::take_rest(news& out) {
+  const auto hear = [&](const kernel_message& m) {
+    out.of_rest = true;
+    part what{};
+    if (!takes_away(m, what)) return;
+    auto& by = out.by[what];
+    if (by.empty()) by = name_of_sender(m.sender);
+  };
+  if (!rest_.take_news(hear)) out.of_rest = true;
+}
+
+// ---------------------------------------------------------------- whose change it was
+
+table_watch::table_watch() : tables_(NETLINK_NETFILTER) { (void)tables_.join(NFNLGRP_NFTABLES); }
+
+std::optional<unsigned> table_watch::count() {
+  unsigned changes = 0;
+  bool is_counted = false;
+  const bool has_all = tables_.take_news([&](const kernel_message& m) {
+    if (ends_change(m))
+      is_counted = false;
+    else if (is_about_our_table(m) && !std::exchange(is_counted, true))
+      ++changes;
+  });
+  return has_all ? std::optional{changes} : std::nullopt;
+}
+
+void table_watch::listen() { has_harm_ = count() != 0U || has_harm_; }
+
+void table_watch::end_own(bool has_worked) {
+  const auto changes = count();
+  // Writing it again would lose news again.
+  has_doubt_ = has_doubt_ || !changes;
+  has_harm_ = has_harm_ || changes.value_or(0) > (has_worked ? 1U : 0U);
+}
+
+bool table_watch::take_harm() {
+  listen();
+  return std::exchange(has_harm_, false);
+}
+
+}  // namespace blixard::network

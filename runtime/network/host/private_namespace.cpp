@@ -1,0 +1,99 @@
+#include "runtime/network/host/private_namespace.hpp"
+
+#include <fcntl.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+constexpr const char* space_record_name = "network-space";
+
+bool write_to(const char* path, const std::string& text) {
+  const unique_fd file{::open(path, O_WRONLY | O_CLOEXEC)};
+  return file && ::write(file.get(), text.data(), text.size()) == static_cast<ssize_t>(text.size());
+}
+
+/// As who it is outside.
+bool make_namespaces() {
+  const auto user = std::to_string(::getuid());
+  const auto group = std::to_string(::getgid());
+  return ::unshare(CLONE_NEWUSER | CLONE_NEWNET) == 0 && write_to("/proc/self/setgroups", "deny") &&
+         write_to("/proc/self/uid_map", user + " " + user + " 1") &&
+         write_to("/proc/self/gid_map", group + " " + group + " 1");
+}
+
+}  // namespace
+
+own_space::own_space(const std::string& folder)
+    : folder_(folder),
+      keeper_(lasting_process::find(folder + "/" + space_record_name)),
+      uplink_(folder) {}
+
+tl::expected<void, error> own_space::start_keeper() {
+  const auto program = find_tool("sleep");
+  keeper_ = lasting_process::begin({program, "infinity"}, folder_, [](int ready) {
+    return make_namespaces() && ::write(ready, "1", 1) == 1;
+  });
+  if (keeper_.pid == 0) return unsupported("this host does not allow unprivileged user namespaces");
+  return {};
+}
+
+/// Who owns the namespace may do in it what root does on a host; the programs of iproute2 and
+/// nftables and the guards of VMs inherit that.
+tl::expected<void, error> own_space::become_owner() const {
+  const auto there = "/proc/" + std::to_string(keeper_.pid) + "/ns/user";
+  const unique_fd space{::open(there.c_str(), O_RDONLY | O_CLOEXEC)};
+  if (!space || ::setns(space.get(), CLONE_NEWUSER) != 0)
+    return tl::unexpected(system_error("a user namespace"));
+  if (!pass_on_network_rights())
+    return unsupported("this host does not let unprivileged users manage a network namespace");
+  return {};
+}
+
+tl::expected<own_space, error> own_space::enter(const std::string& data_dir) {
+  if (::access("/dev/net/tun", R_OK | W_OK) != 0)
+    return tl::unexpected(system_error("/dev/net/tun"));
+  std::error_code failed;
+  std::filesystem::create_directories(data_dir, failed);
+  own_space out{std::filesystem::absolute(data_dir, failed).string()};
+  const bool is_new = !out.keeper_.lives();
+  if (is_new) {
+    out.uplink_.end();
+    if (auto done = out.start_keeper(); !done) return tl::unexpected(done.error());
+  }
+  if (auto done = out.uplink_.open(out.keeper_); !done) {
+    if (is_new) out.end();
+    return tl::unexpected(done.error());
+  }
+  out.keeper_.keep(out.folder_ + "/" + space_record_name);
+  if (auto done = out.become_owner(); !done) {
+    if (is_new) out.end();
+    return tl::unexpected(done.error());
+  }
+  return out;
+}
+
+void own_space::clear_away(const std::string& data_dir) { own_space{data_dir}.end(); }
+
+std::string own_space::path() const { return "/proc/" + std::to_string(keeper_.pid) + "/ns/net"; }
+
+void own_space::go_there() const {
+  const unique_fd space{::open(path().c_str(), O_RDONLY | O_CLOEXEC)};
+  ::setns(space.get(), CLONE_NEWNET);
+}
+
+void own_space::end() {
+  uplink_.end();
+  keeper_.end();
+  ::unlink((folder_ + "/" + space_record_name).c_str());
+}
+
+}  // namespace blixard::network

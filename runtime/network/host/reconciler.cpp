@@ -1,0 +1,605 @@
+#include "runtime/network/host/reconciler.hpp"
+
+#include <fcntl.h>
+#include <ifaddrs.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstring>
+#include <filesystem>
+#include <sstream>
+#include <thread>
+#include <vector>
+
+#include "runtime/base/os/capabilities.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/network/host/kernel_settings.hpp"
+#include "runtime/network/host/links.hpp"
+#include "runtime/network/host/sysctl_files.hpp"
+#include "runtime/network/plan/filter_change.hpp"
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+constexpr std::string_view lock_name = "blixard-network";
+constexpr int overlay_id = 7700;
+/// ARP is answered for all addresses of the host but those of 127.0.0.0/8. The kernel takes the
+/// higher one of a link's setting and that of all links, which is 1 or 2 on hardened hosts.
+constexpr int tap_arp_ignore = 3;
+/// In place of a table's text: the kernel may have one, and nobody knows what is in it.
+constexpr const char* unknown_table = "unknown";
+constexpr std::array links_between_hosts{overlay, tunnel_link};
+
+/// Stands at the main link between the hosts, which lives as long as all the rest: whose it is, and
+/// how the host was before.
+std::string owner_mark(node_id self) {
+  return "blixard node " + std::to_string(self.value()) + ".";
+}
+
+/// Held as long as the process lives, by its network namespace.
+unique_fd take_namespace() {
+  unique_fd fd{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+  sockaddr_un name{};
+  name.sun_family = AF_UNIX;
+  std::memcpy(name.sun_path + 1, lock_name.data(), lock_name.size());
+  const auto size = offsetof(sockaddr_un, sun_path) + 1 + lock_name.size();
+  // A node that was just killed may have a child left that has not become its program yet.
+  constexpr int tries = 5;
+  constexpr auto try_again = std::chrono::milliseconds{40};
+  for (int i = 0; i < tries; ++i) {
+    if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&name), static_cast<socklen_t>(size)) ==
+        0)
+      return fd;
+    std::this_thread::sleep_for(try_again);
+  }
+  return {};
+}
+
+bool is_between_hosts(const std::string& link) {
+  return std::ranges::find(links_between_hosts, link) != links_between_hosts.end();
+}
+
+/// As in packets.
+std::set<std::string> own_addresses() {
+  std::set<std::string> out;
+  ifaddrs* all = nullptr;
+  if (::getifaddrs(&all) != 0) return out;
+  for (const auto* one = all; one != nullptr; one = one->ifa_next) {
+    if (one->ifa_addr == nullptr) continue;
+    if (one->ifa_addr->sa_family == AF_INET)
+      out.emplace(raw_bytes(reinterpret_cast<const sockaddr_in*>(one->ifa_addr)->sin_addr));
+    if (one->ifa_addr->sa_family == AF_INET6)
+      out.emplace(raw_bytes(reinterpret_cast<const sockaddr_in6*>(one->ifa_addr)->sin6_addr));
+  }
+  ::freeifaddrs(all);
+  return out;
+}
+
+/// Whether the kernel has for a VM's link what make_tap() sets.
+bool is_set(const link_state& l, bool has_ipv6) {
+  return l.answers_for_others && l.arp_ignore == tap_arp_ignore && l.has_ipv6 == has_ipv6 &&
+         !(has_ipv6 && l.hears_routers);
+}
+
+/// Whether packets of VMs are routed from it.
+bool is_routed(const std::string& link) { return is_tap(link) || is_between_hosts(link); }
+
+bool forwards_all(const link_state& l, bool has_ipv6) {
+  return l.forwards4 && (l.forwards6 || !has_ipv6 || !l.has_ipv6);
+}
+
+/// In a table as nft lists it. None of ours is: somebody has flushed it.
+bool has_empty_chain(const std::string& table) {
+  std::istringstream lines{table};
+  bool is_empty = false;
+  for (std::string line; std::getline(lines, line);) {
+    if (line.starts_with("\tchain "))
+      is_empty = true;
+    else if (line == "\t}" && is_empty)
+      return true;
+    else if (line.find(" hook ") == std::string::npos)
+      is_empty = false;
+  }
+  return false;
+}
+
+/// They refer to the plan.
+std::vector<flow_judge> judges_of(const plan& wanted) {
+  const auto own = own_addresses();
+  std::vector<flow_judge> judges;
+  judges.reserve(wanted.sides.size());
+  for (const auto& w : wanted.sides) judges.emplace_back(w, own);
+  return judges;
+}
+
+}  // namespace
+
+tl::expected<carrier, error> carrier::take() {
+  carrier out;
+  if (!may_manage_network())
+    return unsupported("the node is not root and does not have CAP_NET_ADMIN");
+  if (::access("/dev/net/tun", R_OK | W_OK) != 0)
+    return unsupported(system_error("/dev/net/tun").message);
+  for (const auto& [name, path, package] :
+       {std::tuple{"ip", &out.ip_, "iproute2"}, std::tuple{"bridge", &out.bridge_, "iproute2"},
+        std::tuple{"nft", &out.nft_, "nftables"}}) {
+    *path = find_tool(name);
+    if (path->empty())
+      return unsupported(std::string{name} + " is not installed (apt-get install " + package + ")");
+  }
+  out.taken_ = take_namespace();
+  if (!out.taken_) return unsupported("another node already manages the network of this host");
+  if (const auto asked = run_tool({out.nft_, "list", "tables"}); !asked.ok())
+    return unsupported("nft does not work: " + asked.reason());
+  if (::faccessat(AT_FDCWD, "/proc/sys/net/ipv4/ip_forward", W_OK, AT_EACCESS) != 0)
+    return unsupported("the node cannot turn on packet forwarding in the kernel");
+  return out;
+}
+
+namespace {
+
+/// Docker's, libvirt's, ...
+bool has_bridges_of_others() {
+  std::error_code none;
+  for (const auto& link : std::filesystem::directory_iterator{"/sys/class/net", none})
+    if (std::filesystem::exists(link.path() / "bridge", none)) return true;
+  return false;
+}
+
+}  // namespace
+
+bool carrier::clear_away(node_id self) {
+  const auto is_there = [](const char* link) { return ::if_nametoindex(link) != 0; };
+  if (std::ranges::none_of(links_between_hosts, is_there)) return false;
+  auto old = take();
+  if (!old) return false;
+  const auto shown = run_tool({old->ip_, "-o", "link", "show"}).output;
+  if (shown.find(owner_mark(self)) == std::string::npos) return false;
+  old->remove_all();
+  return true;
+}
+
+tl::expected<std::string, error> carrier::encrypt() {
+  auto made = tunnel::open();
+  if (!made) return tl::unexpected(made.error());
+  tunnel_ = std::move(*made);
+  return tunnel_->public_key();
+}
+
+// ---------------------------------------------------------------- links
+
+/// What is there of a former life and is not wanted any more goes when the steps are compared.
+void carrier::find_old() {
+  looked_ = true;
+  const auto there = read_kernel_state().value_or(kernel_state{});
+  for (const auto& line : there.lines) {
+    if (line.starts_with("rule ")) {
+      const auto to = line.substr(line.find(" to ") + 4);
+      const auto subnet = to.substr(0, to.find(' '));
+      made_["6 " + subnet] = rule_for(subnet);
+    }
+    constexpr std::string_view begin = "route replace ";
+    if (!line.starts_with(begin)) continue;
+    const auto route = line.substr(begin.size());
+    const bool is_end = route.starts_with("unreachable ");
+    const auto to = is_end ? route.substr(0, route.find(' ', route.find(' ') + 1))
+                           : route.substr(0, route.find(' '));
+    made_[(is_end ? "5 " + to.substr(to.find(' ') + 1) : "4 " + to)] = {
+        .make = line, .remove = "route del " + to + " proto " + std::to_string(route_protocol)};
+  }
+  bool is_marked = false, has_had_vms = false;
+  for (const auto& [name, l] : there.links) {
+    if (is_our_link(name)) links_.insert(name);
+    for (const auto& f : all_forwarding)
+      if (is_between_hosts(name) && l.alias.find(f.was_off) != std::string::npos)
+        was_off_.insert(f.setting);
+    is_marked = is_marked || (is_between_hosts(name) && !l.alias.empty());
+    // A VM's guard makes its link, too, and may be faster. Only a node gives it an alias.
+    has_had_vms = has_had_vms || (is_tap(name) && !l.alias.empty());
+  }
+  has_forwarded_ = is_marked && has_had_vms;
+  has_walls_ = run_tool({nft_, "-t", "list", "table", "ip", "blixard"}).ok();
+  if (run_tool({nft_, "-t", "list", "table", "bridge", "blixard"}).ok())
+    bridge_filter_ = unknown_table;
+}
+
+bool carrier::make_overlay(const host& here) {
+  const std::pair known{::if_nametoindex(overlay), here.address};
+  if (known.first != 0 && known == overlay_) return true;
+  const auto shown = run_tool({ip_, "-d", "-o", "link", "show", "dev", overlay});
+  // The kernel does not say "local 0.0.0.0" of a link that has it.
+  const bool any = here.address.empty() || here.address == "0.0.0.0" || here.address == "::";
+  const auto local = any ? std::string{} : " local " + here.address;
+  const auto id = "vxlan id " + std::to_string(overlay_id);
+  const auto port = std::to_string(overlay_port);
+  // slirp4netns has a socket for each port that packets come from, and not many.
+  const auto source =
+      here.is_own_space ? " srcport " + port + " " + std::to_string(overlay_port + 1) : "";
+  const auto has = [&](const std::string& what) {
+    return shown.output.find(what) != std::string::npos;
+  };
+  const bool is_right = shown.ok() && has(id + local + " ") && !(any && has(id + " local"));
+  if (!is_right) {
+    if (shown.ok()) (void)run_tool({ip_, "link", "del", "dev", overlay});
+    const auto made =
+        run_tool({ip_, "-batch", "-"}, "link add " + std::string{overlay} + " type " + id + local +
+                                           source + " dstport " + port + " nolearning\n");
+    if (!made.ok()) note("link " + std::string{overlay} + ": " + made.reason());
+    if (!made.ok()) return false;
+  }
+  overlay_ = {::if_nametoindex(overlay), here.address};
+  return true;
+}
+
+/// Those between the hosts. False: they are not there.
+bool carrier::make_links(const plan& wanted, const host& here) {
+  if (wanted.has_overlay && !make_overlay(here)) return false;
+  if (tunnel_)
+    if (const auto complaint = tunnel_->restore(); !complaint.empty()) {
+      note(complaint);
+      return false;
+    }
+  bool made = true;
+  for (const std::string link : links_between_hosts) {
+    if (link == overlay ? !wanted.has_overlay : !tunnel_) continue;
+    links_.insert(link);
+    if (link == overlay) leave_checksums_open(link, !wanted.whole_checksums);
+    allow_ipv6(link, wanted.has_ipv6);
+    const bool takes = wanted.from_localhost.contains(link);
+    made = set_kernel("ipv4/conf/" + link + "/route_localnet", takes ? "1" : "0") && made;
+  }
+  mark(here);
+  return made;
+}
+
+void carrier::mark(const host& here) {
+  auto text = owner_mark(here.self);
+  for (const auto& f : all_forwarding)
+    if (was_off_.contains(f.setting)) text += f.was_off;
+  const std::pair now{::if_nametoindex(main_link(here)), text};
+  if (marked_ == now) return;
+  (void)run_tool({ip_, "link", "set", "dev", main_link(here), "alias", text});
+  marked_ = now;
+}
+
+void carrier::forward_packets(const plan& wanted, const host& here) {
+  std::string now;
+  std::vector<forwarding> off;
+  for (const auto& f : all_forwarding)
+    if ((!f.is_ipv6 || wanted.has_ipv6) && kernel_has(f.setting) == "0") off.push_back(f);
+  // Later it is somebody else who has switched it off.
+  const bool is_first = !std::exchange(has_forwarded_, true);
+  if (is_first)
+    for (const auto& f : off) was_off_.insert(f.setting);
+  mark(here);  // first: whoever comes after us is to know
+  for (const auto& f : off) {
+    if (f.is_ipv6) keep_hearing_routers();
+    if (!set_kernel(f.setting, "1"))
+      return note("the node cannot turn on packet forwarding in the kernel");
+    now += (now.empty() ? "" : ", ") + std::string{f.setting};
+  }
+  if (is_first && !now.empty())
+    tell("this host now forwards packets, only for its VMs (/proc/sys/net: " + now +
+         "); forwarding was off before, and is turned off again when the node is removed");
+}
+
+/// Each link has a setting of its own, which begins as `conf/default` says.
+void carrier::forward_at_links(const kernel_state& there) {
+  for (const auto& name : links_) {
+    const auto link = there.links.find(name);
+    const bool is_right = link != there.links.end() && forwards_all(link->second, has_ipv6_);
+    if (is_right || !is_routed(name)) continue;
+    set_kernel("ipv4/conf/" + name + "/forwarding", "1");
+    const auto six = "ipv6/conf/" + name + "/forwarding";
+    if (!has_ipv6_ || kernel_has(six) != "0") continue;
+    keep_hearing_routers();  // the kernel forgets them whichever link it is
+    set_kernel(six, "1");
+  }
+}
+
+/// False: there is none.
+bool carrier::make_tap(const std::string& tap, bool has_ipv6) {
+  if (::if_nametoindex(tap.c_str()) == 0)
+    if (const auto made = vm::open_tap(tap); !made) {
+      note(made.error().message);
+      return false;
+    }
+  links_.insert(tap);
+  allow_ipv6(tap, has_ipv6);
+  set_kernel("ipv4/conf/" + tap + "/proxy_arp", "1");
+  set_kernel("ipv4/conf/" + tap + "/arp_ignore", std::to_string(tap_arp_ignore));
+  set_kernel("ipv4/neigh/" + tap + "/proxy_delay", "0");
+  return true;
+}
+
+/// Behind a bridge that knows of VLANs the host itself has to be on this one.
+void carrier::make_vlans(const plan& wanted, const kernel_state& there) {
+  if (bridge_filter_ != wanted.bridge_filter) return;  // it keeps the VLANs from the host
+  batch next;
+  std::vector<std::string> fresh;
+  for (const auto& v : wanted.vlans) {
+    const auto behind = there.links.find(v.behind);
+    if (behind != there.links.end() && behind->second.filters_vlans)
+      next.bridge += "vlan add vid " + std::to_string(v.number) + " dev " + v.behind + " self\n";
+    if (!there.links.contains(v.bridge()))
+      next.ip +=
+          "link add name " + fresh.emplace_back(v.bridge()) + " type bridge mcast_snooping 0\n";
+    if (!there.links.contains(v.link()))
+      next.ip += "link add link " + v.behind + " name " + fresh.emplace_back(v.link()) +
+                 " type vlan id " + std::to_string(v.number) + "\n";
+    links_.insert({v.bridge(), v.link()});
+  }
+  // Another link of the host may have that VLAN, which ends there.
+  if (const auto complaints = run(next); !complaints.empty()) note(complaints);
+  for (const auto& link : fresh) allow_ipv6(link, false);
+}
+
+void carrier::make_taps(const plan& wanted, const kernel_state& there) {
+  const link_state nothing;
+  ownerless_.clear();
+  unused_.merge(ahead_);
+  ahead_ = wanted.taps_ahead;
+  for (const auto& tap : wanted.taps) {
+    unused_.erase(tap);
+    const auto found = there.links.find(tap);
+    const auto& now = found == there.links.end() ? nothing : found->second;
+    if (!is_set(now, wanted.has_ipv6) && !make_tap(tap, wanted.has_ipv6)) continue;
+    links_.insert(tap);
+    if (!now.has_owner) ownerless_.insert(tap);
+    const bool takes = wanted.from_localhost.contains(tap);
+    if (takes != now.takes_localhost)
+      set_kernel("ipv4/conf/" + tap + "/route_localnet", takes ? "1" : "0");
+  }
+  from_localhost_ = wanted.from_localhost;
+  has_ipv6_ = wanted.has_ipv6;
+  own_taps();
+}
+
+void carrier::own_taps() {
+  std::erase_if(ownerless_, [](const std::string& tap) {
+    return ::if_nametoindex(tap.c_str()) == 0 || vm::own_tap(tap);
+  });
+  remove_unused_taps();
+}
+
+/// A VM that has not come live may have been started here since, and have its link open.
+void carrier::remove_unused_taps() {
+  std::erase_if(unused_, [this](const std::string& tap) {
+    if (!vm::remove_idle_tap(tap)) return false;
+    links_.erase(tap);
+    return true;
+  });
+}
+
+/// What is no longer wanted of ours. A tap that is open is only cut off: its guard may know of a
+/// later state than we do, in which the VM is here again.
+void carrier::remove_links(const plan& wanted) {
+  auto stays_too = unused_;
+  for (const auto& v : wanted.vlans) stays_too.insert({v.bridge(), v.link()});
+  batch gone;
+  for (auto it = links_.begin(); it != links_.end();) {
+    const bool stays = *it == overlay       ? wanted.has_overlay
+                       : *it == tunnel_link ? tunnel_.has_value()
+                                            : wanted.taps.contains(*it) || stays_too.contains(*it);
+    if (!stays && !is_tap(*it)) gone.ip += "link del dev " + *it + "\n";
+    if (!stays && is_tap(*it) && !vm::remove_idle_tap(*it)) {
+      gone.ip += "link set dev " + *it + " down nomaster\n";
+      unused_.insert(*it);
+    }
+    it = stays ? std::next(it) : links_.erase(it);
+  }
+  (void)run(gone);
+}
+
+// ---------------------------------------------------------------- steps
+
+void carrier::run_steps(const plan& wanted, const kernel_state& there) {
+  batch gone;
+  for (auto it = made_.rbegin(); it != made_.rend(); ++it)
+    if (!wanted.steps.contains(it->first)) gone.add(it->second, it->second.remove);
+  (void)run(gone);  // what complains went with its link
+  batch next;
+  for (const auto& [name, s] : wanted.steps)
+    if (!there.has(s)) next.add(s, s.make);
+  if (const auto complaints = run(next); !complaints.empty()) note(complaints);
+  made_ = wanted.steps;
+}
+
+/// What the tools have said; empty: all went well.
+std::string carrier::run(const batch& b) const {
+  std::string out;
+  const auto feed = [&](std::vector<std::string> argv, const std::string& lines) {
+    if (lines.empty()) return;
+    argv.insert(argv.end(), {"-force", "-batch", "-"});
+    const auto done = run_tool(argv, lines);
+    if (!done.ok()) out += (out.empty() ? "" : "; ") + complaint_of(argv[0], done);
+  };
+  feed({ip_}, b.ip);
+  feed({ip_, "-6"}, b.ip6);
+  feed({bridge_}, b.bridge);
+  return out;
+}
+
+/// All changes of our own go by it: any other one is harm.
+outcome carrier::change_tables(const std::string& commands) {
+  watch_.begin_own();
+  auto done = run_tool({nft_, "-f", "-"}, commands);
+  watch_.end_own(done.ok());
+  return done;
+}
+
+void carrier::set_filter(const std::string& text) {
+  if (text == filter_) return;
+  const auto has_6 = [](const std::string& all) {
+    return all.find("table ip6 blixard {") != std::string::npos;
+  };
+  const bool may_have_6 = filter_.empty() || has_6(filter_);  // of a process before this one
+  auto done = change_tables(filter_change(filter_, text));
+  // Somebody has had a hand in it.
+  if (!done.ok() && !filter_.empty()) done = change_tables(text);
+  if (!done.ok()) note(complaint_of("nft", done));
+  if (done.ok() && may_have_6 && !has_6(text)) (void)change_tables("delete table ip6 blixard\n");
+  filter_ = done.ok() ? text : std::string{};
+  has_walls_ = has_walls_ || done.ok();
+}
+
+void carrier::set_bridge_filter(const std::string& text) {
+  if (text == bridge_filter_) return;
+  if (text.empty()) {
+    (void)change_tables("delete table bridge blixard\n");
+  } else if (const auto done = change_tables(text); !done.ok()) {
+    return note("VMs on bridges are not prevented from spoofing MAC addresses: " +
+                complaint_of("nft", done));
+  }
+  bridge_filter_ = text;
+}
+
+/// Where packets go is decided by the first one, and who never pauses would go on sending to where
+/// a VM was, or as the host was while there were no walls.
+void carrier::forget_wrong_flows(const plan& wanted) {
+  const auto judges = judges_of(wanted);
+  const auto forgotten = forget_flows([&](const flow& f) {
+    return std::ranges::any_of(judges, [&](const flow_judge& j) { return !j.is_right(f); });
+  });
+  if (forgotten != 0)
+    tell(std::to_string(forgotten) + (forgotten == 1 ? " connection does" : " connections do") +
+         " not match the current network rules: removed from this host's connection tracking");
+}
+
+void carrier::forget_flows_that_left(const plan& wanted) {
+  auto left = std::exchange(seated_, {});
+  for (const auto& side : wanted.sides)
+    for (const auto& [address, link] : side.seats) left.erase(*seated_.insert(address).first);
+  if (left.empty()) return;
+  const auto judges = judges_of(wanted);
+  (void)forget_flows([&](const flow& f) {
+    return std::ranges::any_of(judges, [&](const flow_judge& j) { return j.has_left(f, left); });
+  });
+}
+
+std::string carrier::carry_out(const plan& wanted, const host& here) {
+  complaints_.clear();
+  if (wanted.filter.empty()) return {};
+  if (!looked_) find_old();
+  make_all(wanted, here);
+  refused_.clear();
+  if (!complaints_.empty()) refused_ = find_lacks(true);
+  return complaints_;
+}
+
+void carrier::make_all(const plan& wanted, const host& here) {
+  // First, so that no VM is ever without its walls.
+  const bool had_walls = has_walls_;
+  set_filter(wanted.filter);
+  set_bridge_filter(wanted.bridge_filter);
+  if (!has_walls_)
+    return note("the node's nftables table is missing, so it creates no links or routes for VMs");
+  if (!had_walls) forget_wrong_flows(wanted);
+  if (!make_links(wanted, here)) return;
+  forwards_ = wanted.forwards;
+  if (forwards_) forward_packets(wanted, here);
+  // What cannot be read is made again, which changes nothing where it is right.
+  const auto there = read_kernel_state().value_or(kernel_state{});
+  make_vlans(wanted, there);
+  make_taps(wanted, there);
+  remove_links(wanted);
+  if (forwards_) forward_at_links(there);
+  if (tunnel_)
+    if (const auto complaint = tunnel_->connect(wanted.far_ends); !complaint.empty())
+      note(complaint);
+  run_steps(wanted, there);
+  const bool has_moved = published_ != wanted.published;
+  published_ = wanted.published;
+  if (had_walls && has_moved) forget_wrong_flows(wanted);
+  forget_flows_that_left(wanted);
+}
+
+// ---------------------------------------------------------------- what is there
+
+bool carrier::has_all_tables() const {
+  for (const std::string family : {"ip", "ip6", "bridge"}) {
+    const auto& text = family == "bridge" ? bridge_filter_ : filter_;
+    if (text.find("table " + family + " blixard {") == std::string::npos) continue;
+    const auto there = run_tool({nft_, "-t", "list", "table", family, "blixard"});
+    if (!there.ok() || has_empty_chain(there.output)) return false;
+  }
+  return true;
+}
+
+bool carrier::is_router(bool ipv6) {
+  if (!looked_) find_old();
+  return std::ranges::any_of(all_forwarding, [&](const forwarding& f) {
+    return f.is_ipv6 == ipv6 && ((kernel_has(f.setting) == "1" && !was_off_.contains(f.setting)) ||
+                                 !file_that_sets(std::string{f.name}, "1").empty());
+  });
+}
+
+std::set<part> carrier::find_missing(bool ask_tools) {
+  std::set<part> out;
+  const bool has_harm = watch_.take_harm();
+  const bool has_doubt = watch_.take_doubt() || ask_tools;
+  if (!filter_.empty() && (has_harm || (has_doubt && !has_all_tables()))) {
+    filter_.clear();
+    bridge_filter_ = unknown_table;  // a saved copy may have brought one back
+    has_walls_ = false;
+    out.insert(part::table);
+  }
+  for (const auto& [name, what] : find_lacks(ask_tools))
+    if (!refused_.contains(name)) out.insert(what);
+  return out;
+}
+
+/// All but the tables, each by a name of its own.
+std::map<std::string, part> carrier::find_lacks(bool ask_tools) {
+  std::map<std::string, part> out;
+  const auto there = read_kernel_state();
+  if (!there) return out;
+  for (const auto& name : links_) {
+    const auto link = there->links.find(name);
+    const bool is_right = link != there->links.end() &&
+                          link->second.takes_localhost == from_localhost_.contains(name) &&
+                          (!is_tap(name) || is_set(link->second, has_ipv6_));
+    const bool is_marked =
+        !is_right || link->second.index != marked_.first || link->second.alias == marked_.second;
+    if (!is_marked) marked_ = {};
+    if (!is_right || !is_marked) out["link " + name] = part::links;
+    if (is_right && forwards_ && is_routed(name) && !forwards_all(link->second, has_ipv6_))
+      out["forwarding at " + name] = part::forwarding;
+  }
+  if (ask_tools && tunnel_ && !tunnel_->is_whole()) out["tunnel"] = part::routes;
+  for (const auto& [name, s] : made_)
+    if (!there->has(s)) out[name] = name.starts_with("1 ") ? part::links : part::routes;
+  for (const auto& f : all_forwarding)
+    if (forwards_ && (!f.is_ipv6 || has_ipv6_) && kernel_has(f.setting) == "0")
+      out[std::string{f.setting}] = part::forwarding;
+  return out;
+}
+
+void carrier::remove_all() {
+  if (!looked_) find_old();
+  run_steps({}, {});
+  links_.merge(std::exchange(unused_, {}));
+  for (const auto& name : links_) (void)run_tool({ip_, "link", "del", "dev", name});
+  links_.clear();
+  ownerless_.clear();
+  // Programs that came later have found it on, and rely on it.
+  const auto was_off = std::exchange(was_off_, {});
+  if (!has_bridges_of_others())
+    for (const auto setting : was_off) set_kernel(setting, "0");
+  for (const std::string family : {"ip", "ip6", "bridge"})
+    (void)change_tables("delete table " + family + " blixard\n");
+  filter_.clear();
+  bridge_filter_.clear();
+  has_walls_ = false;
+}
+
+}  // namespace blixard::network

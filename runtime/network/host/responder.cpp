@@ -1,0 +1,414 @@
+#include "runtime/network/host/responder.hpp"
+
+#include <arpa/inet.h>
+#include <net/if.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <map>
+#include <set>
+#include <span>
+#include <vector>
+
+#include "runtime/base/os/descriptors.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/network/services/dhcp6.hpp"
+#include "runtime/network/services/dns.hpp"
+#include "runtime/network/services/dns_forwarder.hpp"
+#include "runtime/network/services/guest_streams.hpp"
+#include "runtime/network/services/link_sockets.hpp"
+#include "runtime/network/services/resolv_conf.hpp"
+
+namespace blixard::network {
+namespace {
+
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr int packets_per_turn = 64;  // of a socket
+constexpr std::uint16_t dhcp_port = 67;
+constexpr std::uint16_t dhcp_client_port = 68;
+constexpr std::uint16_t dhcp6_port = 547;
+constexpr std::uint16_t dns_port = 53;
+constexpr int waiting_streams = 64;        // that nobody has looked at yet
+constexpr auto router_word_every = 10min;  // it holds for 15 times as long
+constexpr auto try_again_after = 5s;       // to have a port that another program had
+constexpr auto no_files_for = 200ms;       // then a guest that waits is let in, if it can be
+
+/// Where guests of a network ask for names, and to keep their addresses. No socket is bound to all
+/// addresses: it would take the packets for the host's own servers.
+struct counter {
+  link_socket renewals;
+  link_socket questions;
+  unique_fd streams;
+};
+
+/// The error's number; 0: it listens.
+int listen_for_streams(ipv4 address, unique_fd& out) {
+  unique_fd fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+  const int one = 1;
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
+  ::setsockopt(fd.get(), IPPROTO_IP, IP_FREEBIND, &one, sizeof one);
+  sockaddr_in where{};
+  where.sin_family = AF_INET;
+  where.sin_port = htons(dns_port);
+  where.sin_addr.s_addr = htonl(address);
+  if (::bind(fd.get(), reinterpret_cast<const sockaddr*>(&where), sizeof where) != 0 ||
+      ::listen(fd.get(), waiting_streams) != 0)
+    return errno;
+  out = std::move(fd);
+  return 0;
+}
+
+/// The links of this host, by name.
+std::map<std::string, unsigned> link_numbers() {
+  std::map<std::string, unsigned> out;
+  auto* const all = ::if_nameindex();
+  for (const auto* one = all; one != nullptr && one->if_index != 0; ++one)
+    out[one->if_name] = one->if_index;
+  if (all != nullptr) ::if_freenameindex(all);
+  return out;
+}
+
+std::string why_silent(int failed, const char* what, const char* protocol, std::uint16_t port) {
+  const auto why =
+      failed == EADDRINUSE ? std::string{"another program uses "} + protocol + " port " +
+                                 std::to_string(port) + " on all interfaces of this host"
+      : failed == EMFILE || failed == ENFILE
+          ? "this node has reached the limit of open files (LimitNOFILE, ulimit -n)"
+          : std::string{protocol} + " port " + std::to_string(port) + ": " + system_text(failed);
+  return std::string{"guests get no "} + what + ": " + why;
+}
+
+}  // namespace
+
+/// What the thread has; nobody else sees it.
+class answerer::desk {
+ public:
+  /// `server`: for names that are no VMs'; empty: those of the host.
+  explicit desk(std::string server) : server_(std::move(server)) {}
+  void serve(std::shared_ptr<const directory> all);
+  void turn(int wake);
+  /// Takes again what others had.
+  void try_again();
+  [[nodiscard]] const std::string& trouble() const noexcept { return trouble_; }
+
+ private:
+  struct guest {
+    const std::string* link;
+    const seat* at;
+  };
+
+  std::vector<unsigned> know_links();
+  void open_sockets();
+  [[nodiscard]] const guest* guest_at(unsigned link) const;
+  template <class Answer>
+  void each_packet(const link_socket& from, Answer answer);
+  void on_dhcp(const link_socket& from);
+  void on_dhcp6();
+  void on_router();
+  void on_dns(const link_socket& from);
+  void on_streams(const counter& c);
+  void on_name(const guest& g, std::string_view question, bool by_tcp, inquiries::told answer);
+  void tell_of_router(unsigned link, const seat& s) const;
+  void tell_all_of_routers();
+  [[nodiscard]] name_servers servers_for(const seat& s) const;
+
+  std::shared_ptr<const directory> all_ = std::make_shared<directory>();
+  std::map<unsigned, guest> guests_;     // by the number of their link
+  std::map<ipv4, unsigned> by_address_;  // the same
+  link_socket dhcp_, dhcp6_, router_;
+  std::map<ipv4, counter> counters_;  // by the address of the gateway
+  group_members members_;
+  // Each half of what is there for names.
+  inquiries inquiries_{names_for(descriptor_limit()) / 2};
+  guest_streams streams_{names_for(descriptor_limit()) / 2};
+  steady::time_point next_router_word_ = steady::now() + router_word_every;
+  steady::time_point next_try_, next_stream_;
+  std::string trouble_;
+  std::array<char, 65'535> buffer_{};
+  const std::string server_;
+};
+
+void answerer::desk::serve(std::shared_ptr<const directory> all) {
+  all_ = std::move(all);
+  const auto fresh = know_links();
+  open_sockets();
+  for (const auto link : fresh) tell_of_router(link, *guests_.at(link).at);
+}
+
+/// The answer: those with IPv6 that were not there before.
+std::vector<unsigned> answerer::desk::know_links() {
+  const auto before = std::exchange(guests_, {});
+  by_address_.clear();
+  const auto numbers = link_numbers();
+  for (const auto& [name, s] : all_->seats()) {
+    const auto number = numbers.find(name);
+    if (number == numbers.end()) continue;
+    guests_[number->second] = {&name, &s};
+    by_address_[s.offered.address] = number->second;
+  }
+  for (const auto& [link, unused] : before)
+    if (!guests_.contains(link)) members_.leave(link);
+  std::vector<unsigned> fresh;
+  for (const auto& [link, g] : guests_) {
+    if (!g.at->address6 || before.contains(link)) continue;
+    members_.join(link);
+    fresh.push_back(link);
+  }
+  return fresh;
+}
+
+void answerer::desk::open_sockets() {
+  trouble_.clear();
+  const auto need = [this](bool is_there, auto open, const char* what, const char* protocol,
+                           std::uint16_t port) {
+    const int failed = is_there ? 0 : open();
+    if (failed != 0 && trouble_.empty()) trouble_ = why_silent(failed, what, protocol, port);
+  };
+  std::set<ipv4> gateways;
+  bool has_ipv6 = false;
+  for (const auto& [link, g] : guests_) {
+    gateways.insert(g.at->offered.gateway);
+    has_ipv6 = has_ipv6 || g.at->address6;
+  }
+  std::erase_if(counters_, [&](const auto& c) { return !gateways.contains(c.first); });
+  if (guests_.empty()) {
+    for (auto* socket : {&dhcp_, &dhcp6_, &router_}) socket->close();
+    return;
+  }
+  need(
+      static_cast<bool>(dhcp_), [&] { return dhcp_.open(INADDR_BROADCAST, dhcp_port); },
+      "addresses", "UDP", dhcp_port);
+  for (const auto at : gateways) {
+    auto& c = counters_[at];
+    need(
+        static_cast<bool>(c.renewals), [&] { return c.renewals.open(at, dhcp_port); }, "addresses",
+        "UDP", dhcp_port);
+    need(
+        static_cast<bool>(c.questions), [&] { return c.questions.open(at, dns_port); },
+        "DNS answers", "UDP", dns_port);
+    need(
+        static_cast<bool>(c.streams), [&] { return listen_for_streams(at, c.streams); },
+        "long DNS answers", "TCP", dns_port);
+  }
+  if (!has_ipv6) return;
+  need(
+      static_cast<bool>(dhcp6_), [&] { return dhcp6_.open6(dhcp6_port); }, "IPv6 addresses", "UDP",
+      dhcp6_port);
+  if (!router_) (void)router_.open_for_routers();
+}
+
+void answerer::desk::try_again() {
+  if (steady::now() < next_try_ || trouble_.empty()) return;
+  next_try_ = steady::now() + try_again_after;
+  open_sockets();
+}
+
+/// Null: it is no VM's link.
+const answerer::desk::guest* answerer::desk::guest_at(unsigned link) const {
+  const auto found = guests_.find(link);
+  return found == guests_.end() ? nullptr : &found->second;
+}
+
+void answerer::desk::turn(int wake) {
+  std::vector<pollfd> fds{{wake, POLLIN, 0},
+                          {dhcp_.fd(), POLLIN, 0},
+                          {dhcp6_.fd(), POLLIN, 0},
+                          {router_.fd(), POLLIN, 0}};
+  const bool takes_streams = steady::now() >= next_stream_;
+  for (const auto& [at, c] : counters_) {
+    fds.push_back({c.renewals.fd(), POLLIN, 0});
+    fds.push_back({c.questions.fd(), POLLIN, 0});
+    fds.push_back({takes_streams ? c.streams.get() : -1, POLLIN, 0});
+  }
+  const auto asked = fds.size();
+  inquiries_.add_to(fds);
+  const auto streams = fds.size();
+  streams_.add_to(fds);
+  tell_all_of_routers();
+  const bool is_busy = inquiries_.size() + streams_.size() != 0 || !takes_streams;
+  const int wait_ms = is_busy ? 200 : trouble_.empty() ? 60'000 : 5'000;
+  (void)::poll(fds.data(), fds.size(), wait_ms);
+  const std::span all{fds};
+  // First those that are known here by their places: what follows opens more.
+  inquiries_.turn(all.subspan(asked, streams - asked));
+  streams_.turn(all.subspan(streams), [this](std::uint64_t stream, const std::string& whose,
+                                             std::string_view question) {
+    const auto s = all_->seats().find(whose);
+    if (s == all_->seats().end()) return;
+    on_name({&s->first, &s->second}, question, true,
+            [this, stream](std::string_view answer) { streams_.answer(stream, answer); });
+  });
+  if (fds[1].revents != 0) on_dhcp(dhcp_);
+  if (fds[2].revents != 0) on_dhcp6();
+  if (fds[3].revents != 0) on_router();
+  std::size_t at = 4;
+  for (const auto& [gateway, c] : counters_) {
+    if (fds[at++].revents != 0) on_dhcp(c.renewals);
+    if (fds[at++].revents != 0) on_dns(c.questions);
+    if (fds[at++].revents != 0) on_streams(c);
+  }
+}
+
+/// Calls answer(packet, guest); what comes from elsewhere is for others.
+template <class Answer>
+void answerer::desk::each_packet(const link_socket& from, Answer answer) {
+  for (int i = 0; i < packets_per_turn; ++i) {
+    const auto packet = from.next(buffer_);
+    if (!packet) return;
+    if (const auto* const g = guest_at(packet->link)) answer(*packet, *g);
+  }
+}
+
+void answerer::desk::on_dhcp(const link_socket& from) {
+  each_packet(from, [&from](const link_socket::packet& p, const guest& g) {
+    const auto& offered = g.at->offered;
+    const auto answer = dhcp_answer(p.bytes, offered);
+    if (answer.empty()) return;
+    sockaddr_in to{};
+    to.sin_family = AF_INET;
+    to.sin_port = htons(dhcp_client_port);
+    to.sin_addr.s_addr = htonl(dhcp_destination(p.bytes, answer));
+    from.send(p.link, to, answer, offered.gateway);
+  });
+}
+
+void answerer::desk::on_dhcp6() {
+  each_packet(dhcp6_, [this](const link_socket::packet& p, const guest& g) {
+    if (!g.at->address6) return;
+    if (const auto answer = dhcp6_answer(p.bytes, *g.at->address6); !answer.empty())
+      dhcp6_.send(p.link, reinterpret_cast<const sockaddr_in6&>(p.from), answer);
+  });
+}
+
+void answerer::desk::on_router() {
+  each_packet(router_, [this](const link_socket::packet& p, const guest& g) {
+    tell_of_router(p.link, *g.at);
+  });
+}
+
+void answerer::desk::tell_of_router(unsigned link, const seat& s) const {
+  if (!router_ || !s.address6) return;
+  sockaddr_in6 everybody{};
+  everybody.sin6_family = AF_INET6;
+  ::inet_pton(AF_INET6, "ff02::1", &everybody.sin6_addr);
+  router_.send(link, everybody, router_word(gateway_mac, s.offered.mtu, s.only6));
+}
+
+void answerer::desk::tell_all_of_routers() {
+  if (steady::now() < next_router_word_) return;
+  next_router_word_ = steady::now() + router_word_every;
+  for (const auto& [link, g] : guests_) tell_of_router(link, *g.at);
+}
+
+// ---------------------------------------------------------------- names
+
+void answerer::desk::on_dns(const link_socket& from) {
+  each_packet(from, [&](const link_socket::packet& p, const guest& g) {
+    const auto to = reinterpret_cast<const sockaddr_in&>(p.from);
+    const auto q = parse_question(p.bytes);
+    if (!q) return;
+    // The socket may be another one by the time that there is an answer.
+    const auto answer = [this, q = *q, question = std::string{p.bytes}, to, link = p.link,
+                         gateway = g.at->offered.gateway](std::string_view found) {
+      if (const auto c = counters_.find(gateway); c != counters_.end())
+        c->second.questions.send(link, to, fitted(found, question, q), gateway);
+    };
+    on_name(g, p.bytes, false, answer);
+  });
+}
+
+/// Whoever has no address of a VM here is not let in.
+void answerer::desk::on_streams(const counter& c) {
+  for (int i = 0; i < packets_per_turn; ++i) {
+    sockaddr_in from{};
+    socklen_t size = sizeof from;
+    unique_fd fd{::accept4(c.streams.get(), reinterpret_cast<sockaddr*>(&from), &size,
+                           SOCK_CLOEXEC | SOCK_NONBLOCK)};
+    // Without room for it the connection stays in the queue, and poll() would never wait.
+    if (!fd && errno != EAGAIN) next_stream_ = steady::now() + no_files_for;
+    if (!fd) return;
+    const auto link = by_address_.find(ntohl(from.sin_addr.s_addr));
+    if (link != by_address_.end()) streams_.add(std::move(fd), *guests_.at(link->second).link);
+  }
+}
+
+void answerer::desk::on_name(const guest& g, std::string_view question, bool by_tcp,
+                             inquiries::told answer) {
+  const auto q = parse_question(question);
+  if (!q) return;
+  const auto found = q->is_internet ? all_->look_up(*g.at, q->name) : std::nullopt;
+  if (!found)
+    return inquiries_.ask(*g.link, question, servers_for(*g.at), by_tcp, std::move(answer));
+  answer(dns_answer(question, *q, found->empty() ? dns_code::no_such_name : dns_code::fine, *found,
+                    all_->beside(*found)));
+}
+
+name_servers answerer::desk::servers_for(const seat& s) const {
+  name_servers out;
+  if (s.dns.empty() && server_.empty())
+    return read_resolv_conf(read_file("/etc/resolv.conf").value_or(""));
+  out.at = s.dns.empty() ? std::vector{server_} : s.dns;
+  return out;
+}
+
+// ---------------------------------------------------------------- the thread
+
+answerer::answerer(const own_space* space)
+    : space_(space), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+  thread_ = std::thread{[this] { run(); }};
+}
+
+answerer::~answerer() {
+  {
+    const std::scoped_lock hold{mutex_};
+    stopping_ = true;
+  }
+  (void)::eventfd_write(wake_.get(), 1);
+  thread_.join();
+}
+
+void answerer::serve(std::shared_ptr<const directory> all) {
+  {
+    const std::scoped_lock hold{mutex_};
+    next_ = std::move(all);
+  }
+  (void)::eventfd_write(wake_.get(), 1);
+}
+
+std::string answerer::trouble() {
+  const std::scoped_lock hold{mutex_};
+  return trouble_;
+}
+
+void answerer::run() {
+  ::prctl(PR_SET_NAME, "blixard-names");
+  if (space_ != nullptr) space_->go_there();
+  desk d{space_ == nullptr ? std::string{} : uplink::name_server};
+  for (;;) {
+    d.turn(wake_.get());
+    eventfd_t times = 0;
+    const bool is_told = ::eventfd_read(wake_.get(), &times) == 0;
+    if (!is_told) d.try_again();
+    {
+      const std::scoped_lock hold{mutex_};
+      trouble_ = d.trouble();
+    }
+    if (!is_told) continue;
+    std::shared_ptr<const directory> next;
+    {
+      const std::scoped_lock hold{mutex_};
+      if (stopping_) return;
+      next = std::exchange(next_, nullptr);
+    }
+    if (next) d.serve(std::move(next));
+  }
+}
+
+}  // namespace blixard::network

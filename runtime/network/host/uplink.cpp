@@ -1,0 +1,184 @@
+#include "runtime/network/host/uplink.hpp"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+
+#include "runtime/base/os/process.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+using nlohmann::json;
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+constexpr const char* program_name = "slirp4netns";
+constexpr const char* uplink_record_name = "network-uplink";
+constexpr const char* socket_name = "network.sock";
+constexpr const char* inner_address = "10.0.2.100";  // slirp4netns's own choice
+constexpr const char* localhost = "127.0.0.1";
+constexpr int answer_seconds = 10;
+constexpr auto longest_pause = 60s;
+
+}  // namespace
+
+tl::expected<void, error> uplink::open(const lasting_process& space) {
+  space_ = space;
+  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
+  if (process_.lives()) return {};
+  return start(false);
+}
+
+tl::expected<void, error> uplink::open_again() {
+  // Nobody else waits for a child that has ended.
+  if (process_.pid > 0) ::waitpid(process_.pid, nullptr, WNOHANG);
+  return start(true);
+}
+
+tl::expected<void, error> uplink::start(bool owns_space) {
+  const auto program = find_tool(program_name);
+  if (program.empty())
+    return unsupported("slirp4netns is not installed (apt-get install slirp4netns)");
+  ::unlink((folder_ + "/" + socket_name).c_str());
+  constexpr int ready_fd = 3;
+  const auto there = "/proc/" + std::to_string(space_.pid) + "/ns/";
+  std::vector<std::string> argv{program,
+                                "--configure",
+                                "--mtu=1500",
+                                "--disable-host-loopback",
+                                "--ready-fd=" + std::to_string(ready_fd),
+                                std::string{"--api-socket="} + socket_name,
+                                "--netns-type=path"};
+  if (!owns_space) argv.push_back("--userns-path=" + there + "user");
+  argv.insert(argv.end(), {there + "net", "tap0"});
+  process_ = lasting_process::begin(argv, folder_,
+                                    [](int ready) { return ::dup2(ready, ready_fd) == ready_fd; });
+  if (process_.pid == 0) return unsupported("slirp4netns does not work here");
+  process_.keep(folder_ + "/" + uplink_record_name);
+  return {};
+}
+
+unique_fd uplink::process() const { return open_process(process_.pid, process_.start); }
+
+void uplink::end() {
+  process_ = lasting_process::find(folder_ + "/" + uplink_record_name);
+  process_.end();
+  ::unlink((folder_ + "/" + uplink_record_name).c_str());
+}
+
+// ---------------------------------------------------------------- ways in
+
+/// One request to slirp4netns, and its answer.
+std::string uplink::ask(const std::string& request) const {
+  const auto to = vm::connect_unix(folder_, socket_name);
+  if (!to) return {};
+  ::fcntl(to->get(), F_SETFL, 0);  // waits, for so long:
+  const timeval patience{answer_seconds, 0};
+  ::setsockopt(to->get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  (void)!::write(to->get(), request.data(), request.size());
+  ::shutdown(to->get(), SHUT_WR);
+  std::string out;
+  std::array<char, 4096> block{};
+  for (ssize_t n = 0; (n = ::read(to->get(), block.data(), block.size())) > 0;)
+    out.append(block.data(), static_cast<std::size_t>(n));
+  return out;
+}
+
+std::map<way_in, std::uint64_t> uplink::ways() const {
+  std::map<way_in, std::uint64_t> out;
+  const auto there = json::parse(ask(R"({"execute": "list_hostfwd"})"), nullptr, false);
+  if (!there.is_object()) return out;
+  for (const auto& entry : there.value("entries", json::array()))
+    out[{{entry.value("host_port", std::uint16_t{0}), entry.value("proto", "") == "udp"},
+         entry.value("host_addr", "") == localhost}] = entry.value("id", std::uint64_t{0});
+  return out;
+}
+
+bool uplink::add(const way_in& way) const {
+  const json request{{"execute", "add_hostfwd"},
+                     {"arguments",
+                      {{"proto", way.port.udp ? "udp" : "tcp"},
+                       {"host_addr", way.only_localhost ? localhost : "0.0.0.0"},
+                       {"host_port", way.port.number},
+                       {"guest_addr", inner_address},
+                       {"guest_port", way.port.number}}}};
+  return ask(request.dump()).find("\"return\"") != std::string::npos;
+}
+
+bool uplink::let_in(const way_in& one) const { return ways().contains(one) || add(one); }
+
+void uplink::keep_only(const std::set<way_in>& wanted) const {
+  for (const auto& [way, id] : ways())
+    if (!wanted.contains(way))
+      (void)ask(json{{"execute", "remove_hostfwd"}, {"arguments", {{"id", id}}}}.dump());
+}
+
+std::string uplink::let_in(const std::set<way_in>& wanted) const {
+  const auto there = ways();
+  std::string complaints;
+  for (const auto& way : wanted)
+    if (!there.contains(way) && !add(way))
+      complaints += (complaints.empty() ? "port " : ", port ") + std::to_string(way.port.number) +
+                    " of this host cannot be opened";
+  return complaints;
+}
+
+// ---------------------------------------------------------------- again
+
+std::chrono::seconds next_pause(std::chrono::seconds before, std::chrono::seconds lived) {
+  if (lived >= longest_pause) return 0s;
+  return std::clamp<std::chrono::seconds>(before * 2, 1s, longest_pause);
+}
+
+uplink_watch::uplink_watch(uplink& of, told t)
+    : of_(of), told_(std::move(t)), stop_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+  thread_ = std::thread{[this] { run(); }};
+}
+
+uplink_watch::~uplink_watch() {
+  (void)::eventfd_write(stop_.get(), 1);
+  thread_.join();
+}
+
+bool uplink_watch::wait_for(const unique_fd& process, int timeout_ms) const {
+  std::array<pollfd, 2> fds{{{stop_.get(), POLLIN, 0}, {process.get(), POLLIN, 0}}};
+  while (::poll(fds.data(), fds.size(), timeout_ms) < 0 && errno == EINTR) {
+  }
+  return fds[0].revents == 0;
+}
+
+void uplink_watch::run() {
+  ::prctl(PR_SET_NAME, "blixard-uplink");
+  auto pause = 0s;
+  for (;;) {
+    const auto begin = steady::now();
+    if (const auto process = of_.process(); process && !wait_for(process, -1)) return;
+    pause =
+        next_pause(pause, std::chrono::duration_cast<std::chrono::seconds>(steady::now() - begin));
+    std::string why = "slirp4netns has exited";
+    for (;;) {
+      // The same words each time: all nodes hear of other ones.
+      told_(why + ", so VMs of this node can reach only each other; the node is restarting it");
+      if (!wait_for({}, static_cast<int>(pause / 1ms))) return;
+      const auto done = of_.open_again();
+      if (done) break;
+      why = done.error().message;
+      pause = next_pause(pause, 0s);
+    }
+    told_({});
+  }
+}
+
+}  // namespace blixard::network

@@ -1,0 +1,331 @@
+// The node's own table of nftables: who may reach whom, and whose address a packet leaves with.
+//
+//   guests     a packet of a VM has the VM's address, and goes neither where the cluster itself
+//              listens, nor into the link between the hosts (VXLAN), nor to a cloud's own services;
+//              one from another host has an address of that side, and VXLAN comes from nodes alone
+//   through    a host that did not route before routes for its VMs alone; each VM has its share of
+//              the connections that the host can remember
+//   arriving   what comes to a VM: answers, what its node or a published port lets in, and the VMs
+//              of its own tenant on its own network
+//   nat        to the outside VMs have their host's address; ports of the host lead to VMs
+//
+// There is one for IPv4 and, where the host has that, one for IPv6, by the same rules. It is
+// written whole each time, and what differs from the one before is what nft is told
+// (filter_change.hpp). An `accept` here ends nothing but this table's own look at a packet.
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "runtime/network/plan/cloud_metadata.hpp"
+#include "runtime/network/plan/plan.hpp"
+
+namespace blixard::network {
+namespace {
+
+/// A set or a map in a line of its own (filter_change.hpp); nft does not take an empty list.
+template <class Elements, class Text>
+std::string list_of(const std::string& kind, const std::string& name, const std::string& type,
+                    const Elements& elements, Text text) {
+  std::string all;
+  for (const auto& one : elements) all += (all.empty() ? "" : ", ") + text(one);
+  return "  " + kind + " " + name + " { type " + type + "; " +
+         (all.empty() ? "" : "elements = { " + all + " } ") + "}\n";
+}
+std::string set_of(const std::string& name, const std::string& type,
+                   const std::set<std::string>& elements) {
+  return list_of("set", name, type, elements, [](const auto& one) { return one; });
+}
+
+std::string set_of_links(const std::string& name, const std::set<std::string>& links) {
+  return list_of("set", name, "ifname", links, [](const auto& one) { return "\"" + one + "\""; });
+}
+
+template <std::size_t N>
+std::string joined(const std::array<std::string_view, N>& all) {
+  std::string out;
+  for (const auto one : all) (out += out.empty() ? "" : ", ") += one;
+  return out;
+}
+
+/// Rules against what clouds have for their own machines. `only`: what each begins with.
+std::string no_clouds4(const host& here, const std::string& only = {}) {
+  const auto begin = "    " + only + "ip daddr ";
+  const auto& router = here.cloud_router;
+  return begin + "{ " + joined(cloud_services4) + " } drop\n" +
+         (router.empty() ? "" : begin + router + " tcp dport { 80, 8080 } drop\n");
+}
+std::string no_clouds6(const std::string& only = {}) {
+  return "    " + only + "ip6 daddr { " + joined(cloud_services6) + " } drop\n";
+}
+
+/// IPv4 or IPv6, as nft calls what belongs to it.
+struct family {
+  std::string name = "ip";
+  std::string address = "ipv4_addr";
+  std::string icmp = "icmp";
+  std::string icmp_protocol = "icmp";
+  [[nodiscard]] bool is_6() const { return name == "ip6"; }
+  /// IP in the text is the family's name.
+  [[nodiscard]] std::string in(std::string text) const {
+    for (std::size_t at = 0; (at = text.find("IP ", at)) != std::string::npos; at += name.size())
+      text.replace(at, 2, name);
+    return text;
+  }
+};
+const family four;
+const family six{"ip6", "ipv6_addr", "icmpv6", "ipv6-icmp"};
+
+class table {
+ public:
+  table(const walls& w, const host& here) : w_(w), here_(here), f_(w.is_6 ? six : four) {}
+
+  std::string str() {
+    for (const auto& way : w_.ways) (way.is_shut ? shut_ : open_) += line_of(way);
+    return f_.in("table IP blixard {}\ndelete table IP blixard\ntable IP blixard {\n") + sets() +
+           chains() + "}\n";
+  }
+
+ private:
+  [[nodiscard]] std::string line_of(const way& w) const {
+    std::string line = "    IP saddr " + (w.is_range ? "" : std::string{"@"}) + w.from +
+                       " IP daddr @" + w.to + " ";
+    std::string ports;
+    for (const auto& [first, last] : w.ports) {
+      ports += (ports.empty() ? "" : ", ") + std::to_string(first);
+      // "80-80" is an error to some releases of nft, and with it the whole table.
+      if (last != first) ports += "-" + std::to_string(last);
+    }
+    if (!ports.empty())
+      line += w.protocol + " dport { " + ports + " } ";
+    else if (w.protocol != "any")
+      line += "meta l4proto " + (w.protocol == "icmp" ? f_.icmp_protocol : w.protocol) + " ";
+    return f_.in(line) + (w.is_shut ? refuse() : "accept") + "\n";
+  }
+
+  [[nodiscard]] std::string refuse() const {
+    return "reject with " + f_.icmp + " type admin-prohibited";
+  }
+
+  [[nodiscard]] std::string sets() const {
+    const auto port_text = [](std::uint16_t port) { return std::to_string(port); };
+    const auto door_text = [&](const door& p) { return p.first + " . " + port_text(p.second); };
+    const auto ranges = f_.address + "; flags interval";
+    auto out = apart() + set_of("inside", ranges, w_.inside) + set_of("natted", ranges, w_.natted) +
+               set_of("nodes", f_.address, w_.nodes) + set_of("hosts", f_.address, w_.hosts) +
+               list_of("set", "members", f_.address + " . inet_service", w_.members, door_text) +
+               list_of("set", "seats", "ifname . " + f_.address, w_.seats,
+                       [](const auto& seat) { return "\"" + seat.second + "\" . " + seat.first; });
+    out +=
+        list_of("map", "published", "inet_proto . inet_service : " + f_.address + " . inet_service",
+                w_.published, [&](const auto& p) {
+                  return std::string{p.first.udp ? "udp" : "tcp"} + " . " +
+                         port_text(p.first.number) + " : " + door_text(p.second);
+                });
+    out += list_of(
+        "map", "forwarded", "inet_service : " + f_.address + " . inet_service", w_.forwarded,
+        [&](const auto& p) { return port_text(p.first.number) + " : " + door_text(p.second); });
+    for (const auto& [name, members] : w_.sets) out += set_of(name, f_.address, members);
+    std::set<std::string> groups;
+    for (const auto& [address, group] : w_.groups) groups.insert(group);
+    for (const auto& group : groups)
+      out += "  chain from_" + group + " {\n" + f_.in("    IP saddr @" + group + " accept\n") +
+             "  }\n";
+    return out +
+           list_of("map", "arriving", f_.address + " : verdict", w_.groups,
+                   [](const auto& seat) { return seat.first + " : jump from_" + seat.second; });
+  }
+
+  /// Links of the host. With br_netfilter a frame that only crosses a bridge is forwarded, too,
+  /// from the bridge to itself. What the host is to route has the bridge's hardware address.
+  [[nodiscard]] std::string apart() const {
+    const auto& links = w_.is_6 ? here_.apart6 : here_.apart4;
+    std::set<std::string> crossed, routed;
+    for (const auto& [bridge, mac] : here_.bridge_macs) {
+      if (!links.contains(bridge)) continue;
+      const auto pair = "\"" + bridge + "\" . \"" + bridge + "\"";
+      crossed.insert(pair);
+      routed.insert(pair + " . " + mac);
+    }
+    return set_of_links("apart", links) + set_of("crossed", "ifname . ifname", crossed) +
+           set_of("routed", "ifname . ifname . ether_addr", routed);
+  }
+
+  /// What each VM has of what all share: questions that its node hears, and connections that the
+  /// host remembers. One of them does not take the room of the others.
+  [[nodiscard]] std::string shares() const {
+    if (!here_.counts_guests) return {};
+    std::set<std::string> all;
+    std::string sharing;
+    for (const auto& [many, links] : w_.sharing) {
+      sharing += set_of_links("sharing" + std::to_string(many), links);
+      all.insert(links.begin(), links.end());
+    }
+    return sharing + set_of_links("sharing", all) +
+           "  set asking { type ifname; size 65535; flags dynamic,timeout; timeout 1m; }\n"
+           "  set busy { type " +
+           f_.address + "; size 65535; flags dynamic; }\n  counter crowded { packets 0 bytes 0 }\n";
+  }
+  [[nodiscard]] std::string few(const std::string& questions) const {
+    if (!here_.counts_guests) return {};
+    return "    " + questions +
+           " update @asking { iifname limit rate over 1000/second burst 200 packets } drop\n";
+  }
+  /// The kernel counts by address, so a VM's share is divided among its links and both families.
+  [[nodiscard]] std::string bound(const std::string& link, const std::string& address) const {
+    if (!here_.counts_guests) return {};
+    const auto rule = [&](const std::string& which, int links) {
+      const auto parts = static_cast<std::uint32_t>(here_.has_ipv6 ? 2 * links : links);
+      return "    " + link + which + " ct state new add @busy { " + f_.in("IP " + address) +
+             " ct count over " + std::to_string(std::max(here_.connections_max / parts, 1U)) +
+             " } counter name crowded " + refuse() + "\n";
+    };
+    auto out = rule(" \"bxt*\" " + link + " != @sharing", 1);
+    for (const auto& [many, links] : w_.sharing)
+      out += rule(" @sharing" + std::to_string(many), many);
+    return out;
+  }
+
+  /// What a guest may send, and from where.
+  [[nodiscard]] std::string guests() const {
+    return R"(  set between { type ifname; elements = { "bx0", "bx1" } }
+)" + shares() +
+           R"(  chain guests { type filter hook prerouting priority raw; policy accept;
+    iifname @between fib saddr . iif oif missing drop
+)" +
+           f_.in(
+               "    iifname != \"bxt*\" iifname != @between iifname != \"lo\" IP saddr @inside IP "
+               "daddr @inside drop\n") +
+           (f_.is_6() ? guests6() : guests4()) +
+           f_.in(R"(    udp dport 4789 IP daddr != @inside drop
+    udp dport 4789 IP daddr @nodes drop
+    udp dport 4789 fib daddr type local drop
+  }
+)");
+  }
+  [[nodiscard]] std::string guests4() const {
+    return R"(    iifname @between ip daddr 127.0.0.0/8 drop
+    iifname != "bxt*" return
+    ip daddr 127.0.0.0/8 drop
+)" + few("meta l4proto { tcp, udp } th dport { 53, 67 } fib daddr type { local, broadcast }") +
+           R"(    ip saddr 0.0.0.0 udp dport 67 accept
+    iifname . ip saddr != @seats drop
+)" + no_clouds4(here_);
+  }
+  [[nodiscard]] std::string guests6() const {
+    return "    iifname != \"bxt*\" return\n" + few("icmpv6 type nd-router-solicit") +
+           few("udp dport 547") +
+           R"(    ip6 saddr { ::, fe80::/10 } icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept
+    ip6 saddr fe80::/10 udp dport 547 accept
+    iifname . ip6 saddr != @seats drop
+)" + no_clouds6();
+  }
+
+  /// To the host, and through it.
+  [[nodiscard]] std::string filters(const std::string& ours) const {
+    const std::string no = " " + ours + " reject with tcp reset\n";
+    // By its uplink a namespace of the node's own reaches all addresses of the host.
+    const std::string by_uplink =
+        ours.empty() || !here_.is_own_space ? "" : "    iifname \"bxt*\" oifname \"tap0\"" + no;
+    const std::string shut =
+        ours.empty()
+            ? ""
+            : "    iifname \"bxt*\"" + no + f_.in("    iifname @between IP saddr != @nodes") + no;
+    return f_.in(R"(  chain here { type filter hook input priority filter; policy accept;
+    udp dport 4789 @th,96,24 7700 IP saddr != @hosts drop
+)") + shut +
+           bound("iifname", "saddr") + f_.in(R"(  }
+  chain through { type filter hook forward priority filter; policy accept;
+    iifname @apart oifname @apart iifname . oifname != @crossed drop
+    iifname . oifname . ether daddr @routed drop
+    iifname "bxt*" IP daddr . tcp dport @members reject with tcp reset
+)") + by_uplink +
+           bound("iifname", "saddr") + bound("oifname", "daddr") +
+           f_.in(R"(    oifname "bxt*" jump to_guest
+  }
+  chain to_guest {
+    ct state established,related accept
+)") + shut_ +
+           f_.in(R"(    ct status dnat accept
+    IP saddr @nodes accept
+)") + open_ +
+           f_.in("    IP daddr vmap @arriving\n") + "    " + refuse() + "\n  }\n";
+  }
+
+  [[nodiscard]] std::string nat(const std::string& ours) const {
+    const std::string spare = ours.empty() ? "" : "    " + ours + " return\n";
+    const auto published =
+        f_.in("fib daddr type local dnat IP to meta l4proto . th dport map @published\n");
+    // There the LAN arrives by the same link as the host's own localhost: what is published is for
+    // both, and goes first.
+    const std::string from_host = here_.is_own_space && !f_.is_6()
+                                      ? "    iifname \"tap0\" dnat ip to tcp dport map @forwarded\n"
+                                      : "";
+    // What guests ask their node, whatever VM has that port elsewhere.
+    std::string gateways;
+    for (const auto& one : w_.gateways) gateways += (gateways.empty() ? "" : ", ") + one;
+    const std::string asked = gateways.empty()
+                                  ? ""
+                                  : "    iifname \"bxt*\" ip daddr { " + gateways +
+                                        " } meta l4proto { tcp, udp } th dport { 53, 67 } return\n";
+    // What is masqueraded is forgotten when it takes another link, as it does if its VM moves here.
+    const std::string as_node = w_.self.empty() ? "masquerade\n" : "snat to " + w_.self + "\n";
+    return "  chain ports_in { type nat hook prerouting priority dstnat; policy accept;\n" + spare +
+           asked + "    " + published + from_host +
+           "  }\n  chain ports_out { type nat hook output priority -100; policy accept;\n" + spare +
+           (f_.is_6() ? "" : "    ip daddr 127.0.0.1 dnat ip to tcp dport map @forwarded\n") +
+           // What goes to ::1 never leaves the host.
+           (f_.is_6() ? "    ip6 daddr != ::1 " : "    ") + published +
+           "  }\n  chain leaving { type nat hook postrouting priority srcnat; policy accept;\n" +
+           (f_.is_6() ? ""
+                      : "    ip saddr 127.0.0.0/8 oifname \"bxt*\" masquerade\n"
+                        "    ip saddr 127.0.0.0/8 oifname @between " +
+                            as_node) +
+           f_.in(R"(    IP saddr @natted IP daddr != @inside masquerade
+    ct status dnat oifname @between )" +
+                 as_node + R"(    ct status dnat IP saddr @inside oifname "bxt*" masquerade
+  }
+)");
+  }
+
+  [[nodiscard]] std::string chains() const {
+    std::string own;
+    for (const auto port : here_.own_ports) own += (own.empty() ? "" : ", ") + std::to_string(port);
+    const std::string ours = own.empty() ? "" : "tcp dport { " + own + " }";
+    return guests() + filters(ours) + nat(ours);
+  }
+
+  const walls& w_;
+  const host& here_;
+  const family& f_;
+  std::string shut_, open_;  // rules, by what they do
+};
+
+}  // namespace
+
+/// The host itself is not on its VLANs: Linux would answer there for all addresses that it has.
+std::string bridge_filter_for(const std::map<std::string, std::string>& macs_of_taps,
+                              const std::set<std::string>& on_vlans, const host& here) {
+  const auto links = list_of("set", "links", "ifname . ether_addr", macs_of_taps,
+                             [](const auto& l) { return "\"" + l.first + "\" . " + l.second; });
+  return "table bridge blixard {}\ndelete table bridge blixard\ntable bridge blixard {\n" + links +
+         set_of_links("on_vlans", on_vlans) +
+         R"(  chain guests { type filter hook prerouting priority -200; policy accept;
+    iifname != "bxt*" return
+    iifname . ether saddr != @links drop
+    iifname . arp saddr ether != @links drop
+)" + no_clouds4(here, "meta protocol ip ") +
+         no_clouds6("meta protocol ip6 ") + R"(  }
+  chain here { type filter hook input priority -200; policy accept;
+    iifname @on_vlans drop
+  }
+}
+)";
+}
+
+std::string filter_for(const walls& w, const host& here) { return table{w, here}.str(); }
+
+}  // namespace blixard::network

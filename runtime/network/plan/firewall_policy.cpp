@@ -1,0 +1,315 @@
+#include "runtime/network/plan/firewall_policy.hpp"
+
+#include <netinet/in.h>
+
+#include <algorithm>
+
+#include "messages/domain/identity.hpp"
+#include "messages/domain/vm_health.hpp"
+#include "runtime/base/text/endpoint.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/ipv6.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/state/rules/cluster/firewall_rules.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+
+namespace blixard::network {
+namespace {
+
+using labels = google::protobuf::RepeatedPtrField<pb::LabelMatch>;
+
+class wall_builder {
+ public:
+  wall_builder(const picture& all, const host& here, bool ipv6) : all_(all), here_(here) {
+    out_.is_6 = ipv6;
+    out_.own_ports.insert(here.own_ports.begin(), here.own_ports.end());
+    for (const auto& n : all.networks)
+      if (n->name() == state::default_network) range6_ = n->subnet6();
+  }
+
+  walls run() {
+    for (const auto& n : all_.networks) add_network(*n);
+    all_.nodes->nodes.for_each([&](const state::node_usage& n) { add_host(*n.facts); });
+    find_what_is_here();
+    for (const auto* rule : rules_) add_way(*rule);
+    all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    return std::move(out_);
+  }
+
+ private:
+  /// VMs that are called for by the same words.
+  struct selector {
+    pb::Rule words;  // by its `to` alone
+    std::set<std::string>* members = nullptr;
+  };
+
+  void add_network(const pb::Network& n) {
+    if (n.subnet().empty() || here_.absent.contains(n.name())) return;
+    const auto subnet = out_.is_6 ? beside(range6_, *parse_subnet(n.subnet())) : n.subnet();
+    out_.inside.insert(subnet);
+    if (!n.has_nat() || n.nat()) out_.natted.insert(subnet);
+    const auto plan = state::address_plan::of(n);
+    if (!out_.is_6) out_.gateways.insert(to_text(plan->gateway()));
+    if (n.name() != state::default_network) return;
+    for (const auto& [id, address] : node_addresses(*all_.nodes, *plan)) {
+      const auto text = out_.is_6 ? beside(range6_, address) : to_text(address);
+      out_.nodes.insert(text);
+      if (id == here_.self) out_.self = text;
+    }
+  }
+
+  void add_host(const pb::Node& n) {
+    const auto at = parse_endpoint(n.address());
+    if (!at || !(out_.is_6 ? parse_ipv6(at->host).has_value() : parse_ipv4(at->host).has_value()))
+      return;
+    out_.members.emplace(at->host, at->port);
+    out_.hosts.insert(at->host);
+  }
+
+  /// Empty: it has none, or not here.
+  [[nodiscard]] std::string address_of(const pb::Vm& vm, const pb::Nic& nic) const {
+    if (here_.absent.contains(nic.network()) || (out_.is_6 && !has_ipv6(all_, vm))) return {};
+    return out_.is_6 ? nic.address6() : nic.address();
+  }
+
+  /// Seats, and the rules that are about them.
+  void find_what_is_here() {
+    std::vector<const pb::Rule*> others;
+    all_.of<state::rule_table>().for_each(
+        [&](const auto& i) { others.push_back(i.message.get()); });
+    std::set<std::string> about_us;
+    all_.each_vm([&](const pb::Vm& vm) {
+      if (node_id{vm.node()} != here_.self) return;
+      for (const auto& nic : vm.nics()) {
+        const auto address = address_of(vm, nic);
+        if (address.empty()) continue;
+        out_.seats[address] = vm::tap_name(made_mac_of(nic));
+        if (vm.nics_size() > 1) out_.sharing[vm.nics_size()].insert(vm::tap_name(made_mac_of(nic)));
+        out_.groups[address] = set_of(vm.spec().tenant(), nic.network(), {});
+        std::erase_if(others, [&](const pb::Rule* rule) {
+          return state::is_target(*rule, vm, nic) && about_us.insert(rule->name()).second;
+        });
+      }
+    });
+    all_.of<state::rule_table>().for_each([&](const auto& i) {
+      if (about_us.contains(i.message->name())) rules_.push_back(i.message.get());
+    });
+  }
+
+  /// The name of the set of VMs that are called for like that. It follows from these words alone: a
+  /// VM or a rule more renames no others.
+  std::string set_of(const std::string& tenant, const std::string& network, const labels& wanted) {
+    std::set<std::string> in_order;
+    for (const auto& l : wanted) in_order.insert(l.key() + "=" + l.value());
+    auto words = tenant + "/" + network;
+    for (const auto& one : in_order) words += "/" + one;
+    const auto [known, is_new] = names_.try_emplace(words);
+    if (!is_new) return known->second;
+    const auto hash = hash_text(words);
+    auto name = "s" + hex_of({reinterpret_cast<const char*>(&hash), sizeof hash});
+    while (out_.sets.contains(name)) name += 'x';
+    known->second = name;
+    selector s{.words = {}, .members = &out_.sets[name]};
+    s.words.set_to_tenant(tenant);
+    s.words.set_network(network);
+    *s.words.mutable_to() = wanted;
+    selectors_[{tenant, in_order.empty() ? "" : *in_order.begin()}].push_back(std::move(s));
+    return name;
+  }
+
+  /// The addresses that a rule is about, which it has by IPv4. By IPv6 it shuts those that stand
+  /// beside them, and opens nothing.
+  [[nodiscard]] std::string range_of(const pb::Rule& rule) const {
+    const auto& range = rule.from_addresses();
+    if (!out_.is_6 || range.empty()) return range;
+    const auto subnet = rule.deny() ? parse_subnet(range) : std::nullopt;
+    if (!subnet) return {};
+    return prefix_of(*subnet) == 0 ? "::/0" : beside(range6_, *subnet);
+  }
+
+  void add_way(const pb::Rule& rule) {
+    const auto range = range_of(rule);
+    if (range.empty() && !rule.from_addresses().empty()) return;
+    way w{.from = range.empty() ? set_of(rule.from_tenant(), rule.network(), rule.from()) : range,
+          .is_range = !range.empty(),
+          .to = set_of(rule.to_tenant(), rule.network(), rule.to()),
+          .protocol = rule.protocol(),
+          .ports = {},
+          .is_shut = rule.deny()};
+    for (const auto& p : rule.ports()) w.ports.emplace_back(p.first(), p.last());
+    out_.ways.push_back(std::move(w));
+  }
+
+  void add_vm(const pb::Vm& vm) {
+    for (const auto& nic : vm.nics())
+      if (const auto address = address_of(vm, nic); !address.empty()) add_to_sets(vm, nic, address);
+    const auto address = vm.nics().empty() ? std::string{} : address_of(vm, vm.nics(0));
+    if (address.empty()) return;
+    const auto add = [&](auto& to, std::uint32_t port, bool udp, std::uint32_t guest) {
+      const host_port p{static_cast<std::uint16_t>(port), udp};
+      if (!here_.taken.contains(p)) to.emplace(p, door{address, guest});
+    };
+    if (takes_clients(vm))
+      for (const auto& p : vm.spec().publish()) add(out_.published, p.host(), p.udp(), p.guest());
+    if (node_id{vm.node()} != here_.self || out_.is_6) return;
+    for (const auto& p : vm.spec().ports()) add(out_.forwarded, p.host(), false, p.guest());
+  }
+
+  void add_to_sets(const pb::Vm& vm, const pb::Nic& nic, const std::string& address) {
+    const auto look = [&](const std::string& label) {
+      const auto found = selectors_.find({vm.spec().tenant(), label});
+      if (found == selectors_.end()) return;
+      for (const auto& s : found->second)
+        if (state::is_target(s.words, vm, nic)) s.members->insert(address);
+    };
+    look("");
+    for (const auto& l : vm.spec().labels()) look(l.key() + "=" + l.value());
+  }
+
+  const picture& all_;
+  const host& here_;
+  std::string range6_;  // the cluster's
+  std::vector<const pb::Rule*> rules_;
+  std::map<std::string, std::string> names_;  // of sets, by what VMs are called for by
+  /// By tenant, and the first label that a VM has to have.
+  std::map<std::pair<std::string, std::string>, std::vector<selector>> selectors_;
+  walls out_;
+};
+
+std::string text_of(const std::string& address) {
+  if (address.size() == sizeof(ipv4)) {
+    ipv4 out = 0;
+    for (const char c : address) out = out << 8U | static_cast<std::uint8_t>(c);
+    return to_text(out);
+  }
+  ipv6 out{};
+  std::copy_n(address.begin(), std::min(address.size(), out.size()), out.begin());
+  return to_text(out);
+}
+
+std::string packed(std::string_view text) {
+  std::string out;
+  if (const auto four = parse_ipv4(text))
+    for (unsigned shift = 32; shift != 0; shift -= 8)
+      out.push_back(static_cast<char>(*four >> (shift - 8)));
+  else if (const auto six = parse_ipv6(text))
+    out.assign(six->begin(), six->end());
+  return out;
+}
+
+bool is_protocol(const way& w, const flow& f) {
+  if (w.protocol == "tcp") return f.protocol == IPPROTO_TCP;
+  if (w.protocol == "udp") return f.protocol == IPPROTO_UDP;
+  if (w.protocol == "icmp") return f.protocol == IPPROTO_ICMP || f.protocol == IPPROTO_ICMPV6;
+  return true;
+}
+
+}  // namespace
+
+walls walls_of(const picture& all, const host& here, bool ipv6) {
+  return wall_builder{all, here, ipv6}.run();
+}
+
+// ---------------------------------------------------------------- connections
+
+flow_judge::flow_judge(const walls& by, std::set<std::string> own) : by_(by), own_(std::move(own)) {
+  for (const auto& one : by.inside) inside_.push_back(parse(one));
+  for (const auto& one : by.natted) natted_.push_back(parse(one));
+  for (const auto& w : by.ways) sources_.push_back(w.is_range ? parse(w.from) : range{});
+}
+
+flow_judge::range flow_judge::parse(const std::string& text) {
+  const auto slash = text.find('/');
+  range out{.first = packed(text.substr(0, slash)), .bits = 0};
+  out.bits = slash == std::string::npos ? static_cast<unsigned>(out.first.size()) * 8
+                                        : static_cast<unsigned>(std::stoul(text.substr(slash + 1)));
+  return out;
+}
+
+bool flow_judge::range::has(const std::string& address) const noexcept {
+  if (address.size() != first.size()) return false;
+  const auto whole = bits / 8;
+  const auto rest = 8 - bits % 8;
+  return address.compare(0, whole, first, 0, whole) == 0 &&
+         (rest == 8 || static_cast<std::uint8_t>(address[whole]) >> rest ==
+                           static_cast<std::uint8_t>(first[whole]) >> rest);
+}
+
+bool flow_judge::is_in(const std::vector<range>& all, const std::string& address) noexcept {
+  return std::ranges::any_of(all, [&](const range& r) { return r.has(address); });
+}
+
+bool flow_judge::is_own(const std::string& address) const {
+  return own_.contains(address) || (address.size() == sizeof(ipv4) && address[0] == '\x7f');
+}
+
+/// Null: it goes where it was sent.
+const door* flow_judge::way_of(const flow& f) const {
+  const bool udp = f.protocol == IPPROTO_UDP;
+  const bool is_asked = by_.gateways.contains(text_of(f.to)) && is_in(inside_, f.from) &&
+                        (f.to_port == 53 || f.to_port == 67);
+  if (!is_own(f.to) || !(udp || f.protocol == IPPROTO_TCP) || is_asked ||
+      (!udp && by_.own_ports.contains(f.to_port)))
+    return nullptr;
+  const host_port port{f.to_port, udp};
+  if (f.to == packed("127.0.0.1"))
+    if (const auto it = by_.forwarded.find(port); it != by_.forwarded.end()) return &it->second;
+  const auto it = by_.published.find(port);
+  return it == by_.published.end() ? nullptr : &it->second;
+}
+
+bool flow_judge::is_right(const flow& f) const {
+  const bool is_6 = f.from.size() != sizeof(ipv4);
+  if (is_6 != by_.is_6) return true;
+  const bool ends_inside = is_in(inside_, f.answers_from);
+  const auto* const where = way_of(f);
+  // A connection of TCP goes on with whom it has begun.
+  const bool may_stay = f.is_led() && f.protocol == IPPROTO_TCP;
+  if (where != nullptr && !may_stay && door{text_of(f.answers_from), f.answers_from_port} != *where)
+    return false;
+  if (where == nullptr && f.is_led() && is_own(f.to) && ends_inside && !may_stay) return false;
+  if (is_own(f.from) || is_own(f.answers_from)) return true;
+  const auto to = text_of(f.answers_from);
+  const auto seat = by_.groups.find(to);
+  // Without the host's own address answers would go elsewhere, or to nobody.
+  const bool needs_address =
+      ends_inside ? f.is_led() && (seat == by_.groups.end() || is_in(inside_, f.from))
+                  : is_in(natted_, f.from);
+  if (needs_address && f.answers_to == f.from) return false;
+  return seat == by_.groups.end() || is_let_in(f, to);
+}
+
+bool flow_judge::has_left(const flow& f, const std::set<std::string>& addresses) const {
+  if ((f.from.size() != sizeof(ipv4)) != by_.is_6 || f.is_led()) return false;
+  const auto leaves_nobody = [&](const std::string& one, const std::string& other) {
+    return addresses.contains(text_of(one)) && !is_own(other) &&
+           !by_.seats.contains(text_of(other));
+  };
+  return leaves_nobody(f.from, f.to) || leaves_nobody(f.to, f.from);
+}
+
+/// As the chain `to_guest` has it.
+bool flow_judge::is_let_in(const flow& f, const std::string& to) const {
+  bool is_open = false;
+  const auto from = text_of(f.from);
+  for (std::size_t i = 0; i < by_.ways.size(); ++i) {
+    const auto& w = by_.ways[i];
+    const auto is_from = w.is_range ? sources_[i].has(f.from) : by_.sets.at(w.from).contains(from);
+    if (!is_from || !is_about(w, f, to)) continue;
+    if (w.is_shut) return false;
+    is_open = true;
+  }
+  return is_open || f.is_led() || by_.nodes.contains(from) ||
+         by_.sets.at(by_.groups.at(to)).contains(from);
+}
+
+bool flow_judge::is_about(const way& w, const flow& f, const std::string& to) const {
+  const auto has = [&](const auto& ports) {
+    return ports.first <= f.answers_from_port && f.answers_from_port <= ports.second;
+  };
+  return by_.sets.at(w.to).contains(to) && is_protocol(w, f) &&
+         (w.ports.empty() || std::ranges::any_of(w.ports, has));
+}
+
+}  // namespace blixard::network

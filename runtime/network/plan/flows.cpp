@@ -1,0 +1,90 @@
+#include "runtime/network/plan/flows.hpp"
+
+#include <arpa/inet.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <linux/netlink.h>
+
+#include <charconv>
+#include <vector>
+
+#include "runtime/network/plan/netlink.hpp"
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+constexpr std::uint16_t kind(unsigned message) {
+  return static_cast<std::uint16_t>(NFNL_SUBSYS_CTNETLINK << 8U | message);
+}
+
+/// One direction of a flow.
+struct direction {
+  explicit direction(std::string_view tuple) {
+    const attributes parts{tuple};
+    const attributes ip{parts.find(CTA_TUPLE_IP)};
+    const attributes protocol_part{parts.find(CTA_TUPLE_PROTO)};
+    const bool is_4 = !ip.find(CTA_IP_V4_SRC).empty();
+    from = ip.find(is_4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC);
+    to = ip.find(is_4 ? CTA_IP_V4_DST : CTA_IP_V6_DST);
+    protocol = protocol_part.number<std::uint8_t>(CTA_PROTO_NUM);
+    from_port = ntohs(protocol_part.number<std::uint16_t>(CTA_PROTO_SRC_PORT));
+    to_port = ntohs(protocol_part.number<std::uint16_t>(CTA_PROTO_DST_PORT));
+  }
+  std::string from, to;
+  std::uint8_t protocol = 0;
+  std::uint16_t from_port = 0, to_port = 0;
+};
+
+/// What the kernel finds it by again.
+std::string name_of_flow(const nfgenmsg& head, const attributes& all) {
+  std::string out{raw_bytes(head)};
+  for (const unsigned part : {CTA_TUPLE_ORIG | NLA_F_NESTED, +CTA_ID, +CTA_ZONE})
+    if (const auto value = all.find(part & NLA_TYPE_MASK); !value.empty())
+      out += attribute(static_cast<std::uint16_t>(part), value);
+  return out;
+}
+
+}  // namespace
+
+std::size_t forget_flows(const std::function<bool(const flow&)>& is_wrong) {
+  netlink kernel{NETLINK_NETFILTER};
+  std::vector<std::string> wrong;
+  const nfgenmsg every_family{};
+  // A list that was changed meanwhile is as good: what is new there has begun behind the walls.
+  (void)kernel.list(kind(IPCTNL_MSG_CT_GET), raw_bytes(every_family), [&](const kernel_message& m) {
+    const auto head = read_as<nfgenmsg>(m.body);
+    const attributes all{m.body.substr(std::min(m.body.size(), sizeof head))};
+    const direction there{all.find(CTA_TUPLE_ORIG)};
+    const direction back{all.find(CTA_TUPLE_REPLY)};
+    if (is_wrong({.protocol = there.protocol,
+                  .from = there.from,
+                  .to = there.to,
+                  .to_port = there.to_port,
+                  .answers_from = back.from,
+                  .answers_to = back.to,
+                  .answers_from_port = back.from_port}))
+      wrong.push_back(name_of_flow(head, all));
+  });
+  std::size_t forgotten = 0;
+  for (const auto& one : wrong)
+    if (kernel.command(kind(IPCTNL_MSG_CT_DELETE), one) == 0) ++forgotten;
+  return forgotten;
+}
+
+std::uint64_t refused_flows() {
+  constexpr std::string_view begin = "packets ";
+  std::uint64_t all = 0;
+  for (const char* family : {"ip", "ip6"}) {
+    const auto said =
+        run_tool({find_tool("nft"), "list", "counter", family, "blixard", "crowded"}).output;
+    const auto at = said.find(begin);
+    std::uint64_t refused = 0;
+    if (at != std::string::npos)
+      std::from_chars(said.data() + at + begin.size(), said.data() + said.size(), refused);
+    all += refused;
+  }
+  return all;
+}
+
+}  // namespace blixard::network

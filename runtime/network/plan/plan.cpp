@@ -1,0 +1,332 @@
+#include "runtime/network/plan/plan.hpp"
+
+#include <optional>
+
+#include "messages/domain/identity.hpp"
+#include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_incoming.hpp"
+#include "runtime/base/text/endpoint.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/ipv6.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+
+namespace blixard::network {
+namespace {
+
+/// Behind every other route of the host.
+constexpr const char* last_metric = " metric 4294967295";
+
+std::string mac_text(ipv4 address) { return hex_of(state::mac_of(address), ":"); }
+
+/// What the networks follow from; empty: the VM is on none, or is not there.
+std::string network_part(const state::vm_item* item) {
+  if (item == nullptr || item->vm->nics().empty()) return {};
+  const pb::Vm& vm = *item->vm;
+  pb::Vm out;
+  out.set_node(vm.node());
+  if (may_be_handed_over(vm)) out.set_move_to(vm.move_to());
+  *out.mutable_nics() = vm.nics();
+  auto& spec = *out.mutable_spec();
+  spec.set_name(vm.spec().name());
+  spec.set_tenant(vm.spec().tenant());
+  *spec.mutable_labels() = vm.spec().labels();
+  *spec.mutable_ports() = vm.outgrown() ? vm.runs_as().ports() : vm.spec().ports();
+  *spec.mutable_publish() = vm.spec().publish();
+  if (!takes_clients(vm)) out.set_health(pb::HEALTH_UNWELL);
+  return out.SerializeAsString();
+}
+
+/// The way to a node, behind the address of a route.
+struct peer {
+  std::string way;
+  std::string way6;                  // empty: none
+  std::string* addresses = nullptr;  // of the tunnel to it; null: it is another way
+};
+
+class planner {
+ public:
+  planner(const picture& all, const host& here) : all_(all), here_(here) {
+    for (const auto& n : all.networks) {
+      networks_[n->name()] = n.get();
+      if (n->name() != state::default_network) continue;
+      nodes_ = node_addresses(*all.nodes, *state::address_plan::of(*n));
+      range6_ = n->subnet6();
+    }
+  }
+
+  plan run() {
+    const auto self = nodes_.find(here_.self);
+    if (self == nodes_.end()) return {};  // not a member yet
+    out_.sides.push_back(walls_of(all_, here_, false));
+    if (here_.has_ipv6 && !range6_.empty()) out_.sides.push_back(walls_of(all_, here_, true));
+    for (const auto& side : out_.sides) out_.filter += filter_for(side, here_);
+    own_ = to_text(self->second);
+    if (here_.has_ipv6) own6_ = beside(range6_, self->second);
+    out_.has_ipv6 = !own6_.empty();
+    out_.has_overlay = !here_.has_tunnel;
+    if (is_here(state::default_network)) {
+      const std::string link = main_link(here_);
+      add("2 " + own_, {.make = "address replace " + own_ + "/32 dev " + link,
+                        .remove = "address del " + own_ + "/32 dev " + link,
+                        .link = link});
+      if (!own6_.empty())
+        add("2 " + own6_, {.make = "address replace " + own6_ + "/128 dev " + link + " nodad",
+                           .remove = "address del " + own6_ + "/128 dev " + link,
+                           .link = link});
+      for (const auto& [id, address] : nodes_) add_peer(id, address);
+      if (!own6_.empty()) add_end(range6_);
+    }
+    const auto mtu = " mtu " + std::to_string(here_.mtu) + " up";
+    if (here_.has_tunnel)
+      add("1 " + std::string{tunnel_link},
+          {.make = "link set dev " + std::string{tunnel_link} + mtu, .link = tunnel_link});
+    if (out_.has_overlay)
+      add("1 " + std::string{overlay}, {.make = "link set dev " + std::string{overlay} +
+                                                " address " + mac_text(self->second) + mtu,
+                                        .link = overlay});
+    for (const auto& n : all_.networks)
+      if (!n->subnet().empty() && is_here(n->name())) add_end(n->subnet());
+    all_.each_vm([this](const pb::Vm& vm) { add_vm(vm); });
+    out_.forwards = out_.forwards || !out_.taps.empty();
+    if (!on_bridges_.empty()) out_.bridge_filter = bridge_filter_for(on_bridges_, on_vlans_, here_);
+    return std::move(out_);
+  }
+
+ private:
+  void add(const std::string& name, step s) { out_.steps.emplace(name, std::move(s)); }
+  [[nodiscard]] bool is_here(std::string_view network) const {
+    return !here_.absent.contains(std::string{network});
+  }
+  void route(const std::string& address, const std::string& way, const std::string& link) {
+    const auto protocol = " proto " + std::to_string(route_protocol);
+    const auto& own = address.find(':') == std::string::npos ? own_ : own6_;
+    add("4 " + address, {.make = "route replace " + address + way + " src " + own + protocol,
+                         .remove = "route del " + address + protocol,
+                         .link = link});
+  }
+  /// Whether IPv6 leads to that node.
+  [[nodiscard]] bool has6(node_id id) const {
+    const state::node_reach both{.who = pb::Node::REACH_ALL, .has_ipv6 = true};
+    return !own6_.empty() && state::reach_of(*all_.nodes->find(id)->facts) == both;
+  }
+  /// Whoever is not there is not looked for outside.
+  void add_end(const std::string& subnet) {
+    const auto what =
+        "unreachable " + subnet + last_metric + " proto " + std::to_string(route_protocol);
+    add("5 " + subnet, {.make = "route replace " + what, .remove = "route del " + what});
+    add("6 " + subnet, rule_for(subnet));
+  }
+
+  /// The address by which other hosts reach it; nothing where its VMs have no addresses.
+  [[nodiscard]] std::string host_of(node_id id) const {
+    const auto* n = all_.nodes->find(id);
+    if (n == nullptr || n->facts->state() == pb::NODE_LEFT ||
+        state::reach_of(*n->facts).who != pb::Node::REACH_ALL)
+      return {};
+    const auto where = parse_endpoint(n->facts->address());
+    return where ? where->host : std::string{};
+  }
+
+  void add_peer(node_id id, ipv4 address) {
+    const auto at = id == here_.self || here_.address.empty() ? std::string{} : host_of(id);
+    const bool other_family =
+        (at.find(':') == std::string::npos) != (here_.address.find(':') == std::string::npos);
+    if (at.empty() || other_family) return;
+    if (const auto& key = all_.nodes->find(id)->facts->tunnel_key();
+        here_.has_tunnel && key.size() == tunnel_key_bytes)
+      return add_far_end(id, key, address, at);
+    out_.has_overlay = true;
+    out_.whole_checksums = out_.whole_checksums || all_.nodes->find(id)->facts->relayed();
+    const auto mac = mac_text(address);
+    const std::string dev = std::string{" dev "} + overlay;
+    const auto address6 = has6(id) ? beside(range6_, address) : std::string{};
+    peers_[id] = {.way = " via " + to_text(address) + dev + " onlink",
+                  .way6 = address6.empty() ? "" : " via " + address6 + dev + " onlink"};
+    add("3 " + mac, {.make = "fdb replace " + mac + dev + " dst " + at,
+                     .remove = "fdb del " + mac + dev,
+                     .link = overlay,
+                     .bridge = true});
+    for (const auto& one : {to_text(address), address6}) {
+      if (one.empty()) continue;
+      add("3 " + one, {.make = "neigh replace " + one + " lladdr " + mac + dev + " nud permanent",
+                       .remove = "neigh del " + one + dev,
+                       .link = overlay});
+      route(one, dev, overlay);
+    }
+  }
+
+  void add_far_end(node_id id, const std::string& key, ipv4 address, const std::string& at) {
+    const std::string way = std::string{" dev "} + tunnel_link;
+    auto& end = out_.far_ends[key];
+    end = {.at = to_string(endpoint{at, tunnel_port}), .addresses = to_text(address) + "/32"};
+    peers_[id] = {.way = way, .way6 = has6(id) ? way : "", .addresses = &end.addresses};
+    route(to_text(address), way, tunnel_link);
+    if (!has6(id)) return;
+    end.addresses += "," + beside(range6_, address) + "/128";
+    route(beside(range6_, address), way, tunnel_link);
+  }
+
+  void add_vm(const pb::Vm& vm) {
+    for (const auto& nic : vm.nics()) add_nic(vm, nic);
+    out_.forwards = out_.forwards || !vm.spec().publish().empty();
+    if (!vm.spec().publish().empty() && !vm.nics(0).address().empty()) add_localhost_way(vm);
+    if (!takes_clients(vm)) return;
+    for (const auto& p : vm.spec().publish())
+      if (!here_.taken.contains({static_cast<std::uint16_t>(p.host()), p.udp()}))
+        out_.published[(p.udp() ? "udp " : "tcp ") + std::to_string(p.host())] =
+            vm.nics(0).address() + " on " + std::to_string(vm.node());
+  }
+
+  /// By which link the host's own localhost reaches it, as all addresses of the host do.
+  void add_localhost_way(const pb::Vm& vm) {
+    if (node_id{vm.node()} == here_.self)
+      out_.from_localhost.insert(vm::tap_name(made_mac_of(vm.nics(0))));
+    else if (const auto peer = peers_.find(node_id{vm.node()}); peer != peers_.end())
+      out_.from_localhost.insert(peer->second.addresses != nullptr ? tunnel_link : overlay);
+  }
+
+  void add_nic(const pb::Vm& vm, const pb::Nic& nic) {
+    const bool runs_here = node_id{vm.node()} == here_.self;
+    // Of one that comes with its memory the link is there before it; what leads to it is not.
+    const bool has_link = runs_here || comes_to(vm, here_.self);
+    if (has_link && !runs_here) out_.taps_ahead.insert(vm::tap_name(made_mac_of(nic)));
+    const auto direct = state::bridge_itself(nic.network());
+    const auto network = networks_.find(nic.network());
+    if (!direct && network == networks_.end()) return;
+    const auto& bridge = direct ? direct->bridge() : network->second->bridge();
+    if (!bridge.empty()) {
+      const auto number = direct ? 0 : network->second->vlan();
+      if (has_link) add_bridged(vm, nic, {bridge, number});
+      return;
+    }
+    if (!is_here(nic.network())) {
+      if (has_link) add_idle(nic);
+      return;
+    }
+    if (has_link) add_tap(vm, nic, *network->second, runs_here);
+    if (runs_here) return;
+    const auto peer = peers_.find(node_id{vm.node()});
+    if (nic.address().empty() || peer == peers_.end()) return;
+    const auto& [way, way6, addresses] = peer->second;
+    const bool both = !way6.empty() && !nic.address6().empty();
+    if (addresses != nullptr) *addresses += "," + nic.address() + "/32";
+    if (addresses != nullptr && both) *addresses += "," + nic.address6() + "/128";
+    const char* link = addresses != nullptr ? tunnel_link : overlay;
+    route(nic.address(), way, link);
+    if (both) route(nic.address6(), way6, link);
+  }
+
+  /// The VM has the link open, which therefore stays, and leads nowhere.
+  void add_idle(const pb::Nic& nic) {
+    const auto tap = vm::tap_name(made_mac_of(nic));
+    out_.taps.insert(tap);
+    add("1 " + tap, {.make = "link set dev " + tap + " down", .link = tap});
+    add("2 " + tap, {.make = "address flush dev " + tap, .link = tap});
+  }
+
+  /// What every link of a VM begins with.
+  std::string set_tap(const std::string& tap, const pb::Vm& vm) {
+    out_.taps.insert(tap);
+    return "link set dev " + tap + " alias " + vm.spec().tenant() + "/" + vm.spec().name();
+  }
+
+  /// A bridge takes the lowest MTU and hardware address of its links: ours change neither. One that
+  /// is not there may come.
+  void add_bridged(const pb::Vm& vm, const pb::Nic& nic, const vlan& lan) {
+    const auto tap = vm::tap_name(made_mac_of(nic));
+    on_bridges_[tap] = hex_of(nic.mac(), ":");
+    const auto set =
+        set_tap(tap, vm) + " address " + hex_of("\xfe\xbb" + made_mac_of(nic).substr(2), ":");
+    const auto known = here_.bridges.find(lan.behind);
+    if (known == here_.bridges.end())
+      return add("1 " + tap, {.make = set + " up", .link = tap, .master = {}});
+    const auto mtu = " mtu " + std::to_string(known->second);
+    if (lan.number != 0) {
+      add_vlan(lan, mtu);
+      on_vlans_.insert({tap, lan.link()});
+    }
+    const auto master = lan.number == 0 ? lan.behind : lan.bridge();
+    add("1 " + tap,
+        {.make = set + mtu + " master " + master + " up", .link = tap, .master = master});
+  }
+
+  void add_vlan(const vlan& lan, const std::string& mtu) {
+    const auto begin = [&](const std::string& link) { return "link set dev " + link + mtu; };
+    out_.vlans.insert(lan);
+    add("1 " + lan.bridge(), {.make = begin(lan.bridge()) + " up", .link = lan.bridge()});
+    add("1 " + lan.link(), {.make = begin(lan.link()) + " master " + lan.bridge() + " up",
+                            .link = lan.link(),
+                            .master = lan.bridge()});
+  }
+
+  void add_tap(const pb::Vm& vm, const pb::Nic& nic, const pb::Network& network, bool runs_here) {
+    const auto tap = vm::tap_name(made_mac_of(nic));
+    const auto set = set_tap(tap, vm);
+    const auto plan = state::address_plan::of(network);
+    if (!plan) return;
+    if (!vm.spec().ports().empty() && &nic == &vm.nics(0)) out_.from_localhost.insert(tap);
+    const auto gateway = to_text(plan->gateway());
+    add("1 " + tap, {.make = set + " mtu " + std::to_string(here_.mtu) + " address " +
+                             hex_of(gateway_mac, ":") + " up",
+                     .link = tap});
+    add("2 " + tap, {.make = "address replace " + gateway + "/32 dev " + tap, .link = tap});
+    if (runs_here) route(nic.address(), " dev " + tap, tap);
+    if (own6_.empty() || nic.address6().empty()) return;
+    add("2 6 " + tap, {.make = "address replace fe80::1/64 dev " + tap + " nodad", .link = tap});
+    if (runs_here) route(nic.address6(), " dev " + tap, tap);
+  }
+
+  const picture& all_;
+  const host& here_;
+  std::map<std::string, const pb::Network*, std::less<>> networks_;
+  std::map<node_id, ipv4> nodes_;
+  std::map<node_id, peer> peers_;                  // whose VMs can be reached
+  std::map<std::string, std::string> on_bridges_;  // hardware addresses of VMs, by their links
+  std::set<std::string> on_vlans_;                 // ports of our own bridges
+  std::string own_, own6_;                         // own6_: empty where there is no IPv6
+  std::string range6_;                             // of the cluster
+  plan out_;
+};
+
+}  // namespace
+
+step rule_for(const std::string& subnet) {
+  const auto what = " pref " + std::to_string(rule_priority) + " to " + subnet +
+                    " lookup main protocol " + std::to_string(route_protocol);
+  return {.make = "rule add" + what,
+          .remove = "rule del" + what,
+          .by_ipv6 = subnet.find(':') != std::string::npos};
+}
+
+plan plan_for(const picture& all, const host& here) {
+  if (!all.nodes || all.networks.empty()) return {};
+  return planner{all, here}.run();
+}
+
+bool has_hand_over(const state::host_view& before, const state::host_view& now) {
+  if (!before.nodes || !now.nodes) return false;
+  bool found = false;
+  state::vm_tree::compare(before.vms, now.vms, [&](const auto* was, const auto* is) {
+    found = was != nullptr && is != nullptr && may_be_handed_over(*was->vm) &&
+            is->vm->node() == was->vm->move_to();
+    return !found;
+  });
+  return found;
+}
+
+bool is_same_for_networks(const picture& a, const picture& b) {
+  if (!a.nodes || !b.nodes || a.tables != b.tables) return a == b;
+  bool same = true;
+  state::node_tree::compare(a.nodes->nodes, b.nodes->nodes, [&](const auto* was, const auto* is) {
+    return same = was != nullptr && is != nullptr && was->facts == is->facts;
+  });
+  if (!same) return false;
+  state::vm_tree::compare(a.vms, b.vms, [&](const auto* was, const auto* is) {
+    return same = (was != nullptr && is != nullptr && was->vm == is->vm) ||
+                  network_part(was) == network_part(is);
+  });
+  return same;
+}
+
+}  // namespace blixard::network

@@ -1,0 +1,128 @@
+#include "runtime/network/plan/tunnel.hpp"
+
+#include <net/if.h>
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <sstream>
+#include <vector>
+
+#include "runtime/base/text/base64.hpp"
+#include "runtime/network/plan/desired_state.hpp"
+#include "runtime/network/plan/tools.hpp"
+
+namespace blixard::network {
+namespace {
+
+/// The first line of what a tool says, where it is a key.
+std::optional<std::string> key_in(const outcome& said) {
+  const auto line = said.output.substr(0, said.output.find('\n'));
+  const auto key = bytes_of_base64(line);
+  return said.ok() && key && key->size() == tunnel_key_bytes ? std::optional(line) : std::nullopt;
+}
+
+/// What stands between commas.
+std::set<std::string> parts_of(const std::string& list) {
+  std::set<std::string> out;
+  std::istringstream rest{list};
+  for (std::string one; std::getline(rest, one, ',');) out.insert(one);
+  return out;
+}
+
+/// As `wg` reads it.
+std::string section_of(const std::string& key, const far_end& end) {
+  return "[Peer]\nPublicKey = " + base64_of(key) + "\nEndpoint = " + end.at +
+         "\nAllowedIPs = " + end.addresses + "\n";
+}
+
+}  // namespace
+
+/// Empty: it is there.
+std::string tunnel::make_link() const {
+  const auto made = run_tool({ip_, "link", "add", "dev", tunnel_link, "type", "wireguard"});
+  if (made.ok()) return {};
+  const auto userspace = find_tool("wireguard-go");
+  if (userspace.empty())
+    return "the kernel has no WireGuard (" + made.reason() + "), and wireguard-go is not installed";
+  const auto started = run_tool({userspace, tunnel_link});
+  return started.ok() && ::if_nametoindex(tunnel_link) != 0
+             ? std::string{}
+             : "wireguard-go does not work: " + started.reason();
+}
+
+tl::expected<tunnel, error> tunnel::open() {
+  tunnel out;
+  out.ip_ = find_tool("ip");
+  out.wg_ = find_tool("wg");
+  if (out.wg_.empty()) return unsupported("wg is not installed (apt-get install wireguard-tools)");
+  std::optional<std::string> key;
+  // wireguard-go is found by the link's name alone, also from another network namespace.
+  if (::if_nametoindex(tunnel_link) != 0)
+    key = key_in(run_tool({out.wg_, "show", tunnel_link, "private-key"}));
+  if (!key) key = key_in(run_tool({out.wg_, "genkey"}));
+  if (!key) return unsupported("wg could not generate a private key");
+  out.private_key_ = *key;
+  const auto open_part = key_in(run_tool({out.wg_, "pubkey"}, *key + "\n"));
+  if (!open_part) return unsupported("wg could not derive the public key");
+  out.public_key_ = *bytes_of_base64(*open_part);
+  if (const auto complaint = out.restore(); !complaint.empty()) return unsupported(complaint);
+  return out;
+}
+
+std::string tunnel::restore() {
+  if (::if_nametoindex(tunnel_link) == 0)
+    if (auto complaint = make_link(); !complaint.empty()) return complaint;
+  const auto index = ::if_nametoindex(tunnel_link);
+  is_known_ = is_known_ && index == index_;
+  index_ = index;
+  return {};
+}
+
+bool tunnel::is_whole() {
+  if (!is_known_) return true;  // it will be told everything
+  std::istringstream lines{run_tool({wg_, "show", tunnel_link, "dump"}).output};
+  std::string line;
+  std::getline(lines, line);
+  const bool is_ours = line.starts_with(private_key_ + "\t");
+  std::map<std::string, std::set<std::string>> there;  // addresses, by keys
+  while (std::getline(lines, line)) {
+    std::istringstream words{line};
+    std::string key, shared, at, addresses;
+    words >> key >> shared >> at >> addresses;
+    there[bytes_of_base64(key).value_or("")] = parts_of(addresses);
+  }
+  const auto is_there = [&](const auto& end) {
+    const auto found = there.find(end.first);
+    return found != there.end() && found->second == parts_of(end.second.addresses);
+  };
+  is_known_ = is_ours && there.size() == made_.size() && std::ranges::all_of(made_, is_there);
+  return is_known_;
+}
+
+/// A link that is new, or of a former life, is told everything.
+std::string tunnel::connect(const std::map<std::string, far_end>& wanted) {
+  if (!is_known_) made_.clear();
+  std::string changed;
+  for (const auto& [key, end] : wanted)
+    if (const auto old = made_.find(key); old == made_.end() || old->second != end)
+      changed += section_of(key, end);
+  std::vector<std::string> gone{wg_, "set", tunnel_link};
+  for (const auto& [key, end] : made_)
+    if (!wanted.contains(key)) gone.insert(gone.end(), {"peer", base64_of(key), "remove"});
+  if (!is_known_)
+    changed = "[Interface]\nPrivateKey = " + private_key_ +
+              "\nListenPort = " + std::to_string(tunnel_port) + "\n" + changed;
+  const char* how = is_known_ ? "addconf" : "syncconf";
+  is_known_ = false;
+  if (gone.size() > 3)
+    if (const auto done = run_tool(gone); !done.ok()) return complaint_of("wg", done);
+  if (!changed.empty())
+    if (const auto done = run_tool({wg_, how, tunnel_link, "/dev/stdin"}, changed); !done.ok())
+      return complaint_of("wg", done);
+  made_ = wanted;
+  is_known_ = true;
+  return {};
+}
+
+}  // namespace blixard::network

@@ -1,0 +1,82 @@
+#include "runtime/network/services/directory.hpp"
+
+#include "messages/domain/identity.hpp"
+#include "messages/domain/vm_health.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+
+namespace blixard::network {
+namespace {
+
+/// The IPv6 addresses beside those of an IPv4 subnet.
+subnet6 around(ipv6 address, const ipv4_range& subnet) {
+  for (unsigned i = 0; i < 4; ++i)
+    address.at(12 + i) = static_cast<std::uint8_t>(subnet.first >> (24 - 8 * i));
+  return {.first = address, .bits = 96 + prefix_of(subnet)};
+}
+
+}  // namespace
+
+directory::directory(const picture& all, const host& here) {
+  std::map<std::string, const pb::Network*, std::less<>> networks;
+  for (const auto& n : all.networks) networks[n->name()] = n.get();
+  all.each_vm([&](const pb::Vm& vm) {
+    const auto& spec = vm.spec();
+    if (!takes_clients(vm)) not_well_.emplace(spec.tenant(), spec.name());
+    for (const auto& nic : vm.nics()) {
+      const auto network = networks.find(nic.network());
+      const auto address = parse_ipv4(nic.address());
+      if (network == networks.end() || !address || here.absent.contains(nic.network())) continue;
+      names_[{spec.tenant(), spec.name()}].emplace_back(nic.network(), *address);
+      const auto address6 = has_ipv6(all, vm) ? parse_ipv6(nic.address6()) : std::nullopt;
+      if (address6) beside_[*address] = *address6;
+      const auto plan = state::address_plan::of(*network->second);
+      if (node_id{vm.node()} != here.self || !plan) continue;
+      const auto& dns = network->second->dns();
+      const bool is_first = &nic == &vm.nics(0);
+      seats_[vm::tap_name(made_mac_of(nic))] = {
+          .offered = {.mac = nic.mac(),
+                      .address = *address,
+                      .subnet = plan->subnet(),
+                      .gateway = plan->gateway(),
+                      .mtu = here.mtu,
+                      .hostname = spec.name(),
+                      .address6 = address6 ? nic.address6() : "",
+                      .is_first = is_first},
+          .tenant = spec.tenant(),
+          .network = nic.network(),
+          .dns = {dns.begin(), dns.end()},
+          .address6 = address6};
+      if (address6 && !is_first)
+        seats_[vm::tap_name(made_mac_of(nic))].only6 = around(*address6, plan->subnet());
+    }
+  });
+}
+
+std::vector<ipv6> directory::beside(const std::vector<ipv4>& addresses) const {
+  std::vector<ipv6> out;
+  for (const auto a : addresses)
+    if (const auto it = beside_.find(a); it != beside_.end()) out.push_back(it->second);
+  return out;
+}
+
+std::optional<std::vector<ipv4>> directory::look_up(const seat& asker,
+                                                    std::string_view name) const {
+  if (name != vm_domain && !name.ends_with("." + std::string{vm_domain})) return std::nullopt;
+  name.remove_suffix(std::min(name.size(), vm_domain.size() + 1));
+  const auto dot = name.find('.');
+  const key wanted{dot == std::string_view::npos ? asker.tenant : name.substr(dot + 1),
+                   std::string{name.substr(0, dot)}};
+  const auto found = names_.find(wanted);
+  std::vector<ipv4> near;
+  std::vector<ipv4> all;
+  if (found == names_.end()) return all;
+  if (not_well_.contains(wanted) && wanted != key{asker.tenant, asker.offered.hostname}) return all;
+  for (const auto& [network, address] : found->second) {
+    all.push_back(address);
+    if (network == asker.network) near.push_back(address);
+  }
+  return near.empty() ? all : near;
+}
+
+}  // namespace blixard::network

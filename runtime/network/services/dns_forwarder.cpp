@@ -1,0 +1,154 @@
+#include "runtime/network/services/dns_forwarder.hpp"
+
+#include <netdb.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <map>
+#include <memory>
+
+namespace blixard::network {
+namespace {
+
+constexpr std::size_t length_bytes = 2;  // in front of what goes by TCP
+constexpr std::size_t packet_bytes = 65'535;
+
+struct free_addresses {
+  void operator()(addrinfo* all) const noexcept { ::freeaddrinfo(all); }
+};
+
+std::size_t length_in(std::string_view stream) {
+  return static_cast<std::size_t>(static_cast<std::uint8_t>(stream[0])) << 8U |
+         static_cast<std::uint8_t>(stream[1]);
+}
+
+bool is_same_question(std::string_view a, std::string_view b) {
+  return a.size() >= length_bytes && a.substr(0, length_bytes) == b.substr(0, length_bytes);
+}
+
+}  // namespace
+
+void inquiries::ask(const std::string& whose, std::string_view question, name_servers at,
+                    bool by_tcp, told answer) {
+  one q{.whose = whose,
+        .question = std::string{question},
+        .at = std::move(at),
+        .by_tcp = by_tcp,
+        .answer = std::move(answer)};
+  q.by_tcp = q.by_tcp || q.at.by_tcp;
+  if (q.at.takes_turns) q.first = turns_++;
+  if (go_on(q)) return;
+  make_room(whose);
+  all_.push_back(std::move(q));
+}
+
+void inquiries::make_room(const std::string& whose) {
+  if (all_.size() < most_) return;
+  std::map<std::string, std::size_t> counts;
+  for (const auto& q : all_) ++counts[q.whose];
+  ++counts[whose];
+  const auto greedy = std::ranges::max_element(counts, {}, [](const auto& c) { return c.second; });
+  const auto oldest = std::ranges::find(all_, greedy->first, &one::whose);
+  all_.erase(oldest == all_.end() ? all_.begin() : oldest);
+}
+
+void inquiries::add_to(std::vector<pollfd>& fds) const {
+  for (const auto& q : all_)
+    fds.push_back({q.server.get(), static_cast<short>(q.out.empty() ? POLLIN : POLLOUT), 0});
+}
+
+void inquiries::turn(std::span<const pollfd> fds) {
+  auto at = fds.begin();
+  for (auto q = all_.begin(); q != all_.end() && at != fds.end(); ++at) {
+    const bool is_done =
+        at->revents != 0 ? listen(*q, at->revents) : steady::now() > q->until && go_on(*q);
+    q = is_done ? all_.erase(q) : std::next(q);
+  }
+}
+
+// ---------------------------------------------------------------- one of them
+
+/// To the next server. True: there is none left, and the guest knows.
+bool inquiries::go_on(one& q) {
+  if (ask_next(q)) return false;
+  if (!q.refusal.empty()) {
+    q.answer(q.refusal);
+  } else if (const auto known = parse_question(q.question)) {
+    q.answer(dns_answer(q.question, *known, dns_code::failed));
+  }
+  return true;
+}
+
+bool inquiries::ask_next(one& q) {
+  const auto& servers = q.at.at;
+  if (q.refused >= servers.size()) return false;
+  while (q.asked < servers.size() * static_cast<std::size_t>(q.at.rounds)) {
+    if (!dial(q, servers[(q.first + q.asked++) % servers.size()])) continue;
+    q.until = steady::now() + q.at.patience;
+    return true;
+  }
+  return false;
+}
+
+/// False: it is no address, or nobody is there.
+bool inquiries::dial(one& q, const std::string& server) {
+  addrinfo wanted{};
+  wanted.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
+  wanted.ai_socktype = q.by_tcp ? SOCK_STREAM : SOCK_DGRAM;
+  addrinfo* found = nullptr;
+  if (::getaddrinfo(server.c_str(), "53", &wanted, &found) != 0) return false;
+  const std::unique_ptr<addrinfo, free_addresses> where{found};
+  q.in.clear();
+  q.out.clear();
+  q.server =
+      unique_fd{::socket(where->ai_family, wanted.ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+  const bool is_there = ::connect(q.server.get(), where->ai_addr, where->ai_addrlen) == 0;
+  if (!q.by_tcp)
+    return is_there && ::send(q.server.get(), q.question.data(), q.question.size(), 0) >= 0;
+  if (!is_there && errno != EINPROGRESS) return false;
+  const auto size = q.question.size();
+  q.out = {static_cast<char>(size >> 8U), static_cast<char>(size)};
+  q.out += q.question;
+  return true;
+}
+
+bool inquiries::listen(one& q, short events) {
+  if (q.by_tcp) return listen_by_tcp(q, events);
+  std::array<char, packet_bytes> answer{};
+  const auto n = ::recv(q.server.get(), answer.data(), answer.size(), 0);
+  if (n < 0) return errno != EAGAIN && go_on(q);
+  return take(q, {answer.data(), static_cast<std::size_t>(n)});
+}
+
+bool inquiries::listen_by_tcp(one& q, short events) {
+  if (!q.out.empty()) {
+    const auto n = (events & POLLOUT) == 0
+                       ? -1
+                       : ::send(q.server.get(), q.out.data(), q.out.size(), MSG_NOSIGNAL);
+    if (n < 0) return go_on(q);
+    q.out.erase(0, static_cast<std::size_t>(n));
+    return false;
+  }
+  std::array<char, 16'384> part{};
+  const auto n = ::recv(q.server.get(), part.data(), part.size(), 0);
+  if (n <= 0) return (n == 0 || errno != EAGAIN) && go_on(q);
+  q.in.append(part.data(), static_cast<std::size_t>(n));
+  if (q.in.size() < length_bytes || q.in.size() < length_bytes + length_in(q.in)) return false;
+  const auto answer = q.in.substr(length_bytes, length_in(q.in));
+  return take(q, answer);
+}
+
+bool inquiries::take(one& q, std::string_view answer) {
+  if (!is_same_question(answer, q.question)) return false;
+  if (!is_refusal(answer)) {
+    q.answer(answer);
+    return true;
+  }
+  ++q.refused;
+  if (q.refusal.empty()) q.refusal = answer;
+  return go_on(q);
+}
+
+}  // namespace blixard::network

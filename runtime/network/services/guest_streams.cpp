@@ -1,0 +1,105 @@
+#include "runtime/network/services/guest_streams.hpp"
+
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <tuple>
+
+namespace blixard::network {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::size_t length_size = 2;
+constexpr std::size_t waiting_max = 16'384;  // bytes of questions of one guest
+constexpr auto silence = 10s;                // then it has ended
+constexpr auto patience = 120s;              // with servers, whose answer may never come
+
+}  // namespace
+
+bool guest_streams::make_room(const std::string& whose) {
+  std::map<std::string_view, std::size_t> had;
+  for (const auto& [number, s] : all_) ++had[s.whose];
+  const auto own = had[whose];
+  if (all_.size() < most_ && own < of_a_guest) return true;
+  const auto most = std::ranges::max_element(had, {}, [](const auto& g) { return g.second; });
+  const std::string_view loser = most->second > own ? most->first : std::string_view{whose};
+  const auto is_busy = [](const one& s) { return s.waits || !s.out.empty(); };
+  const auto oldest = std::ranges::min_element(all_, {}, [&](const auto& s) {
+    return std::tuple{s.second.whose != loser, is_busy(s.second), s.second.until};
+  });
+  if (oldest == all_.end() || (loser == whose && is_busy(oldest->second))) return false;
+  all_.erase(oldest);
+  return true;
+}
+
+void guest_streams::add(unique_fd fd, const std::string& whose) {
+  if (!fd || !make_room(whose)) return;
+  all_[++number_] = {.fd = std::move(fd), .whose = whose, .until = steady::now() + silence};
+}
+
+void guest_streams::answer(std::uint64_t stream, std::string_view answer) {
+  const auto found = all_.find(stream);
+  if (found == all_.end()) return;
+  auto& s = found->second;
+  s.waits = false;
+  s.until = steady::now() + silence;
+  s.out += {static_cast<char>(answer.size() >> 8U), static_cast<char>(answer.size())};
+  s.out += answer;
+}
+
+void guest_streams::add_to(std::vector<pollfd>& fds) const {
+  for (const auto& [number, s] : all_) {
+    const int reads = s.waits || s.in.size() >= waiting_max ? 0 : POLLIN;
+    fds.push_back({s.fd.get(), static_cast<short>(s.out.empty() ? reads : POLLOUT), 0});
+  }
+}
+
+void guest_streams::turn(std::span<const pollfd> fds, const asked& ask) {
+  std::vector<std::uint64_t> ended;
+  auto at = fds.begin();
+  for (auto& [number, s] : all_) {
+    if (at == fds.end()) break;
+    const auto events = (at++)->revents;
+    const bool lives = events == 0          ? steady::now() < s.until
+                       : (events & POLLOUT) ? write(s)
+                       : (events & POLLIN)  ? read(s)
+                                            : false;
+    if (!lives) ended.push_back(number);
+    if (lives && s.out.empty()) ask_next(number, s, ask);
+  }
+  for (const auto number : ended) all_.erase(number);
+}
+
+bool guest_streams::write(one& s) {
+  const auto n = ::send(s.fd.get(), s.out.data(), s.out.size(), MSG_NOSIGNAL);
+  if (n < 0) return errno == EAGAIN;
+  s.out.erase(0, static_cast<std::size_t>(n));
+  return true;
+}
+
+bool guest_streams::read(one& s) {
+  std::array<char, 4096> part{};
+  const auto n = ::recv(s.fd.get(), part.data(), part.size(), 0);
+  if (n <= 0) return n < 0 && errno == EAGAIN;
+  s.in.append(part.data(), static_cast<std::size_t>(n));
+  s.until = steady::now() + silence;
+  return true;
+}
+
+/// The answer may come at once, from ask().
+void guest_streams::ask_next(std::uint64_t number, one& s, const asked& ask) {
+  if (s.waits || s.in.size() < length_size) return;
+  const auto size = static_cast<std::size_t>(static_cast<std::uint8_t>(s.in[0])) << 8U |
+                    static_cast<std::uint8_t>(s.in[1]);
+  if (s.in.size() < length_size + size) return;
+  const auto question = s.in.substr(length_size, size);
+  s.in.erase(0, length_size + size);
+  s.waits = true;
+  s.until = steady::now() + patience;
+  ask(number, s.whose, question);
+}
+
+}  // namespace blixard::network

@@ -1,0 +1,50 @@
+#include "runtime/network/services/resolv_conf.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <sstream>
+
+namespace blixard::network {
+namespace {
+
+constexpr std::size_t servers_max = 3;  // of more the host itself knows nothing
+constexpr int patience_max_seconds = 30;
+constexpr int rounds_max = 5;
+
+/// Of "timeout:3"; nothing changes where it is no such option.
+void read_number(std::string_view option, std::string_view name, int most, int& to) {
+  if (!option.starts_with(name)) return;
+  const auto digits = option.substr(name.size());
+  int number = 0;
+  const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (failed == std::errc{} && end == digits.data() + digits.size())
+    to = std::clamp(number, 1, most);
+}
+
+}  // namespace
+
+name_servers read_resolv_conf(std::string_view text) {
+  name_servers out;
+  auto seconds = static_cast<int>(out.patience.count());
+  std::istringstream lines{std::string{text}};
+  for (std::string line; std::getline(lines, line);) {
+    // A keyword begins its line; "#" and ";" there make a comment.
+    std::istringstream words{line};
+    std::string key, value;
+    if (line.empty() || line[0] == ' ' || line[0] == '\t' || !(words >> key)) continue;
+    if (key == "nameserver" && words >> value && out.at.size() < servers_max)
+      out.at.push_back(value);
+    if (key != "options") continue;
+    while (words >> value) {
+      read_number(value, "timeout:", patience_max_seconds, seconds);
+      read_number(value, "attempts:", rounds_max, out.rounds);
+      out.takes_turns = out.takes_turns || value == "rotate";
+      out.by_tcp = out.by_tcp || value == "use-vc";
+    }
+  }
+  out.patience = std::chrono::seconds{seconds};
+  if (out.at.empty()) out.at.emplace_back("127.0.0.1");
+  return out;
+}
+
+}  // namespace blixard::network

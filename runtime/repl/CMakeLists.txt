@@ -1,5 +1,0 @@
-# The command line: pure grammar and formatting.
-blixard_library(repl LINK blixard_base blixard_calendar blixard_imports blixard_messages blixard_proto blixard_tls)
-# The parser that cloud-init's is made after.
-pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
-target_link_libraries(blixard_repl PRIVATE nlohmann_json::nlohmann_json PkgConfig::YAML)

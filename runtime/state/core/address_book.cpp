@@ -1,0 +1,112 @@
+#include "runtime/state/core/address_book.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace blixard::state {
+namespace {
+
+std::uint32_t key_of(const pb::PublishedPort& port) noexcept {
+  return port.host() | (port.udp() ? 1U << 16U : 0U);
+}
+
+bool same_message(const google::protobuf::MessageLite& a, const google::protobuf::MessageLite& b) {
+  return a.SerializeAsString() == b.SerializeAsString();
+}
+
+template <class Items>
+bool are_same_messages(const Items& a, const Items& b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(), same_message);
+}
+
+bool has_same_addresses(const pb::Vm& a, const pb::Vm& b) {
+  return are_same_messages(a.nics(), b.nics()) &&
+         are_same_messages(a.next().nics(), b.next().nics()) &&
+         are_same_messages(a.spec().publish(), b.spec().publish()) &&
+         a.spec().uuid() == b.spec().uuid();
+}
+
+/// What it has, and what it gets with its next start, which is nobody else's either.
+template <class F>
+void each_nic(const pb::Vm& vm, F&& f) {
+  for (const auto& nic : vm.nics()) f(nic);
+  for (const auto& nic : vm.next().nics()) f(nic);
+}
+
+/// The others are as different as the addresses that they are made of.
+bool is_noted(const pb::Nic& nic) { return nic.address().empty() || !nic.made_mac().empty(); }
+
+vm_id owner_in(const std::map<std::string, vm_id>& all, const std::string& key) {
+  const auto it = all.find(key);
+  return it == all.end() ? vm_id{} : it->second;
+}
+
+std::set<std::string> networks_of(const pb::Vm& vm) {
+  std::set<std::string> out;
+  each_nic(vm, [&](const pb::Nic& nic) { out.insert(nic.network()); });
+  return out;
+}
+
+}  // namespace
+
+void address_book::update(const pb::Vm* old, const pb::Vm* now) {
+  if (old != nullptr && now != nullptr && has_same_addresses(*old, *now)) return;
+  if (old != nullptr) remove(*old);
+  if (now != nullptr) add(*now);
+}
+
+/// That two VMs have one address is a made-up log's, and then the first keeps it.
+void address_book::add(const pb::Vm& vm) {
+  const vm_id id{vm.id()};
+  for (const auto& network : networks_of(vm)) ++vms_[network];
+  each_nic(vm, [&](const pb::Nic& nic) {
+    if (const auto address = parse_ipv4(nic.address()))
+      addresses_[nic.network()].emplace(*address, id);
+    if (is_noted(nic)) macs_.emplace(nic.mac(), id);
+  });
+  if (!vm.spec().uuid().empty()) uuids_.emplace(vm.spec().uuid(), id);
+  if (vm.nics().empty()) return;
+  for (const auto& port : vm.spec().publish()) ports_.emplace(key_of(port), id);
+}
+
+void address_book::remove(const pb::Vm& vm) {
+  const vm_id id{vm.id()};
+  for (const auto& network : networks_of(vm))
+    if (--vms_[network] == 0) vms_.erase(network);
+  each_nic(vm, [&](const pb::Nic& nic) {
+    if (with_mac(nic.mac()) == id) macs_.erase(nic.mac());
+    const auto address = parse_ipv4(nic.address());
+    if (!address) return;
+    auto& all = addresses_[nic.network()];
+    if (const auto it = all.find(*address); it != all.end() && it->second == id) all.erase(it);
+    if (all.empty()) addresses_.erase(nic.network());
+  });
+  if (with_given_uuid(vm.spec().uuid()) == id) uuids_.erase(vm.spec().uuid());
+  for (const auto& port : vm.spec().publish())
+    if (const auto it = ports_.find(key_of(port)); it != ports_.end() && it->second == id)
+      ports_.erase(it);
+}
+
+const address_book::taken& address_book::addresses(std::string_view network) const {
+  static const taken none;
+  const auto it = addresses_.find(network);
+  return it == addresses_.end() ? none : it->second;
+}
+
+std::uint64_t address_book::vms_on(std::string_view network) const {
+  const auto it = vms_.find(network);
+  return it == vms_.end() ? 0 : it->second;
+}
+
+vm_id address_book::with_mac(const std::string& mac) const { return owner_in(macs_, mac); }
+
+vm_id address_book::with_given_uuid(const std::string& uuid) const {
+  return owner_in(uuids_, uuid);
+}
+
+vm_id address_book::publisher_of(const pb::PublishedPort& port) const {
+  const auto it = ports_.find(key_of(port));
+  return it == ports_.end() ? vm_id{} : it->second;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,184 @@
+// See history.hpp.
+#include "runtime/state/core/history.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "messages/limits.hpp"
+#include "runtime/state/core/health.hpp"
+#include "runtime/state/core/permissions.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/text_events.hpp"
+
+namespace blixard::state {
+namespace {
+
+std::uint64_t back_off_ms(const pb::RestartPolicy& policy, std::uint32_t doublings) {
+  const std::uint64_t most = std::uint64_t{policy.backoff_max_seconds()} * 1000;
+  std::uint64_t wait = std::uint64_t{policy.backoff_seconds()} * 1000;
+  for (doublings = std::min(doublings, 32U); doublings > 0 && wait < most; --doublings) wait *= 2;
+  return std::min(wait, most);
+}
+
+/// In hundredths, and one; 0 for a score that no plan gives (it comes from an entry).
+std::uint64_t score_number(double score) {
+  constexpr double most = 1e9;
+  return score >= 0 && score < most ? static_cast<std::uint64_t>(score * 100 + 0.5) + 1 : 0;
+}
+
+reason running(const pb::Vm& vm) {
+  auto out = make_reason(reason::RUNS, {vm.node(), vm.pid()});
+  if (vm.backend() == pb::BACKEND_PROCESS) return out;
+  out.add_names(std::string{backend_name(vm.backend())});
+  if (!vm.accelerator().empty()) out.add_names(vm.accelerator());
+  return out;
+}
+
+pb::VmEvent& add_event(pb::Vm& vm, const moment& now) {
+  auto& events = *vm.mutable_events();
+  if (static_cast<std::size_t>(events.size()) >= limits::vm_events_max)
+    events.DeleteSubrange(0, events.size() - static_cast<int>(limits::vm_events_max) + 1);
+  auto& e = *events.Add();
+  e.set_index(now.index.value());
+  e.set_time_ms(now.time_ms);
+  return e;
+}
+
+/// Somebody else's words may be long.
+void shorten(reason& why) {
+  if (why.said().size() > limits::vm_event_max_bytes)
+    why.set_said(bounded(why.said(), limits::vm_event_max_bytes));
+  if (why.has_because()) shorten(*why.mutable_because());
+}
+
+/// Where a new chapter begins. So does one with what an earlier level has left.
+bool is_turn(const pb::VmEvent& event) noexcept {
+  const auto code = event.why().code();
+  return code == reason::NOTHING || code == reason::PLACED || code == reason::TOLD_TO_MOVE_LIVE ||
+         (code >= reason::CREATED && code <= reason::TOLD_TO_MOVE);
+}
+
+/// Without what differs each time: the process, and how its node goes on.
+reason kind_of(reason why) {
+  why.clear_then();
+  if (why.has_because()) why.mutable_because()->clear_then();
+  if (why.code() == reason::RUNS && why.n_size() > 1) why.set_n(1, 0);
+  return why;
+}
+
+}  // namespace
+
+void note(pb::Vm& vm, const moment& now, reason why) {
+  auto& event = add_event(vm, now);
+  if (now.level < codes_level)
+    return event.set_text(bounded(words::say(why, now.level), limits::vm_event_max_bytes));
+  shorten(why);
+  *event.mutable_why() = std::move(why);
+  // What the command does next to the VM, such as to place it, is the cluster's doing.
+  const int count = vm.events_size();
+  const bool is_first = count == 1 || vm.events(count - 2).index() != now.index.value();
+  if (!is_first || now.who == nullptr) return;
+  if (now.who->node() != 0)
+    event.set_who(name_of(*now.who));
+  else if (!now.who->name().empty())
+    event.set_who(bounded(now.who->name(), limits::name_max_bytes));
+}
+
+void note(pb::Vm& vm, const moment& now, reason::Code code) { note(vm, now, make_reason(code)); }
+
+void note_seen(pb::Vm& vm, const moment& now, reason why) {
+  auto& events = *vm.mutable_events();
+  if (now.level == 0) return note(vm, now, std::move(why));
+  if (now.level < codes_level) {
+    const auto text = words::say(why, now.level);
+    const int same = find_same_text(vm, text);
+    if (same < 0) return note(vm, now, std::move(why));
+    auto again = once_more(events[same], text);
+    events.DeleteSubrange(same, 1);
+    return add_event(vm, now).set_text(std::move(again));
+  }
+  shorten(why);
+  const auto kind = kind_of(why);
+  std::uint32_t times = 1;
+  for (int i = events.size() - 1; i >= 0 && !is_turn(events[i]); --i) {
+    if (!is_same(kind_of(events[i].why()), kind)) continue;
+    times += std::max(events[i].times(), 1U);
+    events.DeleteSubrange(i, 1);
+    break;
+  }
+  note(vm, now, std::move(why));
+  if (times > 1) events.rbegin()->set_times(times);
+}
+
+void enter(pb::Vm& vm, const moment& now, pb::Phase phase) {
+  if (vm.phase() == phase && vm.phase_ms() != 0) return;
+  vm.set_phase(phase);
+  vm.set_phase_ms(now.time_ms);
+  health_follows_phase(vm);
+  const bool runs_anew = phase == pb::PHASE_SCHEDULED || phase == pb::PHASE_STARTING;
+  if (runs_anew && vm.has_lifetime()) vm.mutable_lifetime()->clear_end();
+}
+
+void count_give_up(pb::Vm& vm, const moment& now) {
+  auto& nodes = *vm.mutable_gave_up();
+  nodes.erase(std::remove(nodes.begin(), nodes.end(), vm.node()), nodes.end());
+  if (static_cast<std::size_t>(nodes.size()) >= limits::gave_up_max_nodes)
+    nodes.erase(nodes.begin());
+  nodes.Add(vm.node());
+  vm.set_give_ups(vm.give_ups() + 1);
+  const auto again = vm.give_ups() - static_cast<std::uint32_t>(nodes.size());
+  vm.set_retry_ms(now.time_ms + static_cast<std::int64_t>(back_off_ms(vm.spec().restart(), again)));
+}
+
+void forgive(pb::Vm& vm) {
+  vm.clear_gave_up();
+  vm.clear_give_ups();
+  vm.clear_retry_ms();
+}
+
+reason placed(const pb::VmSpec& spec, const pb::Decision& decision, node_id chosen) {
+  const bool pinned = spec.placement().node() != 0;
+  std::uint64_t score = 0;
+  for (const auto& c : decision.candidates())
+    if (c.node() == chosen.value()) score = score_number(c.score());
+  return make_reason(
+      reason::PLACED,
+      {chosen.value(),
+       pinned ? words::is_pinned : static_cast<std::uint64_t>(spec.placement().strategy()), score,
+       decision.fitting()});
+}
+
+reason observed(const pb::Vm& before, const pb::Vm& now) {
+  const auto why = why_of(now);
+  // In another process, but the same guest.
+  const bool has_come_live = before.pid() == 0 && !before.events().empty() &&
+                             before.events().rbegin()->why().code() == reason::MOVED_LIVE;
+  const bool entered =
+      before.phase() != now.phase() || (before.pid() != now.pid() && !has_come_live);
+  const bool says_more = why.code() != reason::NOTHING && !is_same(why_of(before), why);
+  if (!entered && !says_more) return {};
+  switch (now.phase()) {
+    case pb::PHASE_RUNNING:
+      if (says_more) return why;
+      return before.phase() == pb::PHASE_PAUSED ? make_reason(reason::RESUMED) : running(now);
+    case pb::PHASE_PAUSED:
+      return because(make_reason(reason::PAUSED), why);
+    case pb::PHASE_STOPPED:
+      return because(make_reason(reason::STOPPED), why);
+    case pb::PHASE_FAILED:
+      return because(make_reason(reason::FAILED), why);
+    case pb::PHASE_SCHEDULED:  // it was up and waits for something; the way up says nothing
+    case pb::PHASE_STOPPING:
+      return says_more ? why : reason{};
+    case pb::PHASE_STARTING:
+    case pb::PHASE_DELETING:
+    case pb::PHASE_PENDING:
+    case pb::Phase_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::Phase_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return {};
+}
+
+}  // namespace blixard::state

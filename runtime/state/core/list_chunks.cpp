@@ -1,0 +1,100 @@
+// See list_chunks.hpp.
+#include "runtime/state/core/list_chunks.hpp"
+
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
+
+#include <utility>
+
+namespace blixard::state {
+namespace {
+
+using google::protobuf::internal::WireFormatLite;
+using google::protobuf::io::CodedOutputStream;
+
+constexpr std::size_t least_bytes = 4 * limits::KiB;  // of a buffer
+constexpr std::size_t most_bytes = 64 * limits::KiB;
+
+std::uint32_t tag_of_bytes(int field) noexcept {
+  return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
+}
+
+std::uint32_t tag_of_varint(int field) noexcept {
+  return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_VARINT);
+}
+
+}  // namespace
+
+std::size_t size_of_bytes(int field, std::size_t size) noexcept {
+  return CodedOutputStream::VarintSize32(tag_of_bytes(field)) +
+         CodedOutputStream::VarintSize64(size) + size;
+}
+
+std::size_t size_of_varint(int field, std::uint64_t value) noexcept {
+  return CodedOutputStream::VarintSize32(tag_of_varint(field)) +
+         CodedOutputStream::VarintSize64(value);
+}
+
+std::uint8_t* write_bytes(int field, std::string_view bytes, std::uint8_t* to) noexcept {
+  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
+  to = CodedOutputStream::WriteVarint64ToArray(bytes.size(), to);
+  return std::copy(bytes.begin(), bytes.end(), to);
+}
+
+std::uint8_t* write_varint(int field, std::uint64_t value, std::uint8_t* to) noexcept {
+  to = CodedOutputStream::WriteVarint32ToArray(tag_of_varint(field), to);
+  return CodedOutputStream::WriteVarint64ToArray(value, to);
+}
+
+std::size_t items_of(std::uint32_t limit) noexcept {
+  return limit == 0 ? limits::list_max_items : std::min<std::size_t>(limit, limits::list_max_items);
+}
+
+std::uint8_t* field_writer::add(int field, std::size_t size) {
+  auto* to = room_for(size_of_bytes(field, size));
+  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(field), to);
+  return CodedOutputStream::WriteVarint64ToArray(size, to);
+}
+
+void field_writer::add_varint(int field, std::uint64_t value) {
+  write_varint(field, value, room_for(size_of_varint(field, value)));
+}
+
+std::vector<slice> field_writer::take(slice first) {
+  std::vector<slice> out{std::move(first)};
+  finish();
+  std::ranges::move(done_, std::back_inserter(out));
+  done_.clear();
+  return out;
+}
+
+std::uint8_t* field_writer::room_for(std::size_t bytes) {
+  if (!open_ || used_ + bytes > open_->capacity()) {
+    finish();
+    open_ = buffer::make(std::max(bytes, std::clamp(size_, least_bytes, most_bytes)));
+  }
+  auto* to = reinterpret_cast<std::uint8_t*>(open_->data()) + used_;
+  used_ += bytes;
+  size_ += bytes;
+  return to;
+}
+
+void field_writer::finish() {
+  if (!open_) return;
+  const auto* from = open_->data();
+  done_.emplace_back(std::exchange(open_, nullptr), from, std::exchange(used_, 0));
+}
+
+std::vector<slice> pieces::take(const pb::Answer& head) {
+  const auto fields = head.ByteSizeLong();
+  const auto size = out_.size();
+  auto b = buffer::make(fields + size_of_bytes(result_, 0) + 10);
+  auto* const from = reinterpret_cast<std::uint8_t*>(b->data());
+  auto* to = head.SerializeWithCachedSizesToArray(from);
+  to = CodedOutputStream::WriteVarint32ToArray(tag_of_bytes(result_), to);
+  to = CodedOutputStream::WriteVarint64ToArray(size, to);
+  const auto* const at = b->data();
+  return out_.take(slice{std::move(b), at, static_cast<std::size_t>(to - from)});
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,102 @@
+// See permissions.hpp.
+#include "runtime/state/core/permissions.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/text.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// As it is typed in a shell.
+std::string typed(std::string_view name) {
+  return is_dns_label(name) ? std::string{name} : quote(name);
+}
+
+std::string with_article(pb::Role role) {
+  return (role == pb::ROLE_VIEWER ? "a " : "an ") + std::string{role_name(role)};
+}
+
+std::string is_text(pb::Role role) {
+  return role == pb::ROLE_NONE ? " has no role" : " is " + std::string{role_name(role)};
+}
+
+std::string how_to_get(const pb::Who& who, pb::Role role, const std::string& tenant) {
+  if (who.node() != 0) return "use the certificate of a member, a client's, or a token";
+  return "an admin of " + tenant + " can: access grant " +
+         typed(who.name().empty() ? anybody : who.name()) + " " + std::string{role_name(role)} +
+         " --tenant " + tenant;
+}
+
+}  // namespace
+
+std::string_view role_name(pb::Role role) noexcept {
+  if (role == pb::ROLE_ADMIN) return "admin";
+  if (role == pb::ROLE_OPERATOR) return "operator";
+  return role == pb::ROLE_VIEWER ? "viewer" : "none";
+}
+
+std::string name_of(const pb::Who& who) {
+  if (who.node() != 0) return "node " + std::to_string(who.node());
+  return who.name().empty() ? "anybody" : who.name();
+}
+
+rights rights::none() {
+  static const auto nothing = std::make_shared<const pb::Access>();
+  return rights{nothing};
+}
+
+pb::Role rights::in(std::string_view tenant) const noexcept {
+  if (!row_) return pb::ROLE_ADMIN;
+  pb::Role most = pb::ROLE_NONE;
+  for (const auto& grant : row_->grants())
+    if (grant.tenant() == everywhere || grant.tenant() == tenant)
+      most = std::max(most, grant.role());
+  return most;
+}
+
+pb::Role rights::somewhere() const noexcept {
+  if (!row_) return pb::ROLE_ADMIN;
+  pb::Role most = pb::ROLE_NONE;
+  for (const auto& grant : row_->grants()) most = std::max(most, grant.role());
+  return most;
+}
+
+pb::Access rights::grants() const {
+  if (row_) return *row_;
+  pb::Access all;
+  auto& grant = *all.add_grants();
+  grant.set_tenant(std::string{everywhere});
+  grant.set_role(pb::ROLE_ADMIN);
+  return all;
+}
+
+void judge::takes(pb::Role role, std::string_view tenant, std::string_view what) {
+  const auto has = has_.in(tenant);
+  if (has >= role || refusal_) return;
+  lacks_ = {has, role, std::string{tenant}};
+  const bool is_all = tenant == everywhere;
+  refuse(make_error(errc::permission_denied,
+                    name_of(who_) + is_text(has) + " in " + typed(tenant) +
+                        (is_all ? " (all tenants)" : "") + ", and " + std::string{what} +
+                        " takes " + with_article(role) + (is_all ? " there" : ""),
+                    how_to_get(who_, role, typed(tenant))));
+}
+
+void judge::takes_somewhere(pb::Role role, std::string_view what) {
+  const auto has = has_.somewhere();
+  if (has >= role || refusal_) return;
+  lacks_ = {has, role, {}};
+  refuse(make_error(errc::permission_denied,
+                    name_of(who_) + is_text(has) + (has == pb::ROLE_NONE ? "" : " at most") +
+                        ", and " + std::string{what} + " takes " + with_article(role),
+                    how_to_get(who_, role, "TENANT")));
+}
+
+void judge::refuse(error why) {
+  if (!refusal_) refusal_ = std::move(why);
+}
+
+}  // namespace blixard::state

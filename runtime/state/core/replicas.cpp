@@ -1,0 +1,261 @@
+#include "runtime/state/core/replicas.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/verification.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_replication_bugs.hpp"
+
+namespace blixard::state {
+namespace {
+
+using copy = pb::Disk::Copy;
+
+tl::unexpected<error> refused(errc code, std::string why) {
+  return tl::unexpected(make_error(code, std::move(why)));
+}
+
+std::string copy_label(std::uint64_t node) { return "the copy on node " + std::to_string(node); }
+
+/// All disks of a VM have their copies on the same nodes, in the same state.
+template <class Change>
+void change_on(pb::Vm& vm, std::uint64_t node, Change&& change) {
+  for (auto& disk : *vm.mutable_disks())
+    for (auto& c : *disk.mutable_copies())
+      if (c.node() == node) change(c);
+}
+
+void set_copy_state(copy& c, pb::Disk::CopyState state, std::int64_t now_ms) {
+  if (c.state() == state) return;
+  c.set_state(state);
+  c.set_since_ms(now_ms);
+  c.clear_percent();
+}
+
+/// Good ones on other nodes than that.
+bool has_good_copy_beside(const pb::Vm& vm, std::uint64_t node) {
+  return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [node](const copy& c) {
+    return c.node() != node && is_good(c);
+  });
+}
+
+/// A new generation, which the files that were stamped for it prove from now on.
+void raise_generation(pb::Vm& vm, const pb::CopiesChange& change) {
+  vm.set_copies_generation(vm.copies_generation() + 1);
+  for (const auto node : change.stamped())
+    change_on(vm, node, [&](copy& c) {
+      if (is_good(c)) c.set_stamp(vm.copies_generation());
+    });
+}
+
+/// What an earlier guest has written last may be on some copies and not on others: the one that it
+/// starts from counts.
+tl::expected<void, error> open(pb::Vm& vm, const pb::CopiesChange& change, std::int64_t now_ms) {
+  if (vm.disks_open() && !planted(copies_bug::open_keeps_copies))
+    for (const auto& c : vm.disks(0).copies())
+      if (c.node() != change.node() && is_good(c))
+        change_on(vm, c.node(),
+                  [&](copy& one) { set_copy_state(one, pb::Disk::COPY_OUT, now_ms); });
+  vm.set_disks_open(true);
+  vm.set_disks_opener(change.opener());
+  return {};
+}
+
+tl::expected<void, error> mark_copy_out(pb::Vm& vm, std::uint64_t node, std::int64_t now_ms) {
+  if (!has_good_copy_beside(vm, node))
+    return refused(errc::invalid_state, copy_label(node) + " is the only good one");
+  change_on(vm, node, [&](copy& c) { set_copy_state(c, pb::Disk::COPY_OUT, now_ms); });
+  return {};
+}
+
+/// Of a copy that is not in sync.
+tl::expected<void, error> bring_up(pb::Vm& vm, std::uint64_t node, pb::Disk::CopyState to,
+                                   std::int64_t now_ms) {
+  if (is_good(*copy_on(vm, node_id{node})))
+    return refused(errc::invalid_state, copy_label(node) + " is in sync");
+  change_on(vm, node, [&](copy& c) { set_copy_state(c, to, now_ms); });
+  return {};
+}
+
+/// Between two relays of one guest: what the one before says of its disks must not be taken for a
+/// word about others, so it has closed them. A VM without copies has no relay.
+tl::expected<void, error> refit_copies(const pb::Vm& vm) {
+  const bool has_relay =
+      !vm.disks().empty() && vm.disks(0).image().empty() && (is_copied(vm) || !can_be_copied(vm));
+  if (vm.disks_open() && has_relay) return refused(errc::invalid_state, "its disks are open");
+  return {};
+}
+
+tl::expected<void, error> apply_copies_change(pb::Vm& vm, const pb::CopiesChange& change,
+                                              std::int64_t now_ms) {
+  switch (change.what()) {
+    case pb::CopiesChange::OPEN:
+      return open(vm, change, now_ms);
+    case pb::CopiesChange::CLOSE:
+      vm.set_disks_open(false);
+      return {};
+    case pb::CopiesChange::OUT:
+      return mark_copy_out(vm, change.copy(), now_ms);
+    case pb::CopiesChange::REWRITE:
+      return bring_up(vm, change.copy(), pb::Disk::COPY_REWRITTEN, now_ms);
+    case pb::CopiesChange::IN_SYNC:
+      return bring_up(vm, change.copy(), pb::Disk::COPY_IN_SYNC, now_ms);
+    case pb::CopiesChange::REFIT:
+      return refit_copies(vm);
+    case pb::CopiesChange::PROGRESS:
+    case pb::CopiesChange::VERIFY:
+    case pb::CopiesChange::HAND_OVER:
+    case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return refused(errc::unsupported, "this change of copies is not known to this version");
+}
+
+bool is_about_one_copy(pb::CopiesChange::What what) noexcept {
+  return what != pb::CopiesChange::OPEN && what != pb::CopiesChange::CLOSE &&
+         what != pb::CopiesChange::REFIT;
+}
+
+/// What was found in a copy stays known while comparisons leave that copy out: when it catches up,
+/// it gets only what it has missed.
+void keep_unsettled(const pb::Vm& vm, const pb::Verified& before, pb::Verified& now) {
+  const auto is_left_out = [&](std::uint64_t node) {
+    return node != now.node() && copy_on(vm, node_id{node}) != nullptr &&
+           std::ranges::count(now.copies(), node, &pb::Verified::Copy::node) == 0;
+  };
+  const auto keep = [&](pb::Verified::Copy found, std::uint64_t node, std::uint64_t other) {
+    found.set_node(node);
+    found.set_earlier_node(other);
+    if (found.earlier_ms() == 0) found.set_earlier_ms(std::max<std::int64_t>(before.time_ms(), 1));
+    *now.add_copies() = std::move(found);
+  };
+  if (std::ranges::find_first_of(before.disks(), now.disks()) == before.disks().end()) return;
+  for (auto found : before.copies()) {
+    if (!is_flawed(found) || found.repaired()) continue;
+    const auto other = found.earlier_ms() != 0 ? found.earlier_node() : before.node();
+    if (is_left_out(found.node())) {
+      keep(found, found.node(), other);
+    } else if (found.node() == now.node() && found.differing() != 0 && is_left_out(other)) {
+      found.clear_unreadable();  // the VM has moved to the copy that differed
+      keep(found, other, now.node());
+    }
+  }
+  if (before.unreadable() == 0 || !is_left_out(before.node())) return;
+  pb::Verified::Copy unread;
+  unread.set_unreadable(before.unreadable());
+  keep(unread, before.node(), 0);
+}
+
+/// What a comparison says changes no copy, and holds whatever has been decided since.
+tl::expected<void, error> take_news(pb::Vm& vm, const pb::CopiesChange& change,
+                                    std::int64_t now_ms) {
+  const auto& news = change.verified();
+  if (vm.verifying().id() != news.id())
+    return refused(errc::conflict, "that comparison of its copies has ended");
+  if (static_cast<std::uint32_t>(news.copies_size()) > copies_max)
+    return refused(errc::invalid_argument, "it has not so many copies");
+  if (news.copies().empty()) {
+    vm.mutable_verifying()->set_begun(true);
+    vm.mutable_verifying()->set_percent(std::min(change.percent(), std::uint32_t{100}));
+    return {};
+  }
+  vm.clear_verifying();
+  auto& found = *vm.mutable_verified();
+  const auto before = std::exchange(found, news);
+  found.set_time_ms(now_ms);
+  found.set_node(change.node());
+  found.clear_disks();
+  for (const auto& disk : vm.disks()) found.add_disks(disk.id());
+  keep_unsettled(vm, before, found);
+  return {};
+}
+
+tl::expected<void, error> check_generation(const pb::Vm& vm, std::uint64_t generation) {
+  if (vm.copies_generation() == generation || planted(copies_bug::any_generation)) return {};
+  return refused(errc::conflict, "its copies have generation " +
+                                     std::to_string(vm.copies_generation()) + ", not " +
+                                     std::to_string(generation));
+}
+
+}  // namespace
+
+tl::expected<void, error> change_copies(pb::Vm& vm, const pb::CopiesChange& change,
+                                        std::int64_t now_ms) {
+  if (vm.node() == 0 || vm.node() != change.node())
+    return refused(errc::conflict, "node " + std::to_string(change.node()) + " does not run it");
+  if (change.what() == pb::CopiesChange::VERIFY && vm.has_verifying())
+    return take_news(vm, change, now_ms);
+  if (auto current = check_generation(vm, change.generation()); !current) return current;
+  if (change.disks() != 0 && change.disks() != static_cast<std::uint32_t>(vm.disks_size()))
+    return refused(errc::conflict, "it has " + std::to_string(vm.disks_size()) + " disks, not " +
+                                       std::to_string(change.disks()));
+  const auto* own = copy_on(vm, node_id{change.node()});
+  const bool is_first = change.what() == pb::CopiesChange::REFIT && vm.disks().empty();
+  const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
+  if (!is_first && (own == nullptr || (!is_good(*own) && !gives_up)))
+    return refused(errc::invalid_state, copy_label(change.node()) + " is not in sync itself");
+  if (is_about_one_copy(change.what()) && copy_on(vm, node_id{change.copy()}) == nullptr)
+    return refused(errc::conflict, "node " + std::to_string(change.copy()) + " has no copy");
+  if (change.what() == pb::CopiesChange::PROGRESS) {
+    change_on(vm, change.copy(),
+              [&](copy& c) { c.set_percent(std::min(change.percent(), std::uint32_t{100})); });
+    return {};
+  }
+  if (auto done = apply_copies_change(vm, change, now_ms); !done) return done;
+  raise_generation(vm, change);
+  return {};
+}
+
+bool take_copy_out(pb::Vm& vm, node_id node, std::int64_t now_ms) {
+  if (is_unsure_of_copies(vm)) return false;  // its file says what it is worth
+  if (!mark_copy_out(vm, node.value(), now_ms)) return false;
+  // What is on its way about that copy was about another file.
+  vm.set_copies_generation(vm.copies_generation() + 1);
+  return true;
+}
+
+void doubt_copies(pb::Vm& vm, std::uint64_t generation) {
+  vm.set_copies_generation(generation);
+  vm.set_disks_open(true);
+  vm.set_disks_opener(former_cluster);
+  for (auto& disk : *vm.mutable_disks())
+    for (auto& c : *disk.mutable_copies())
+      // The second copy of a VM that is to have one is of a move. Alone it would start, whatever
+      // its file says: then nothing asks that.
+      if (vm.spec().copies() > 1 || is_good(c)) set_copy_state(c, pb::Disk::COPY_IN_SYNC, 0);
+}
+
+tl::expected<void, error> place_copy(pb::Vm& vm, const pb::CopyPlace& request,
+                                     std::int64_t now_ms) {
+  if (auto current = check_generation(vm, request.generation()); !current) return current;
+  if (vm.disks().empty()) return refused(errc::invalid_state, "it has no disk");
+  const auto drop = request.drop();
+  if (drop != 0 && (drop == vm.node() || !has_good_copy_beside(vm, drop)))
+    return refused(errc::invalid_state, copy_label(drop) + " is needed");
+  const bool adds = request.add() != 0 && copy_on(vm, node_id{request.add()}) == nullptr;
+  if (adds && static_cast<std::uint32_t>(vm.disks(0).copies_size()) > copies_max)
+    return refused(errc::invalid_state, "it has enough copies");
+  // What was said about a copy that is gone must not hold for one that takes its place. The stamps
+  // are as they were.
+  if (!planted(copies_bug::place_keeps_generation))
+    vm.set_copies_generation(vm.copies_generation() + 1);
+  for (auto& disk : *vm.mutable_disks()) {
+    auto& copies = *disk.mutable_copies();
+    copies.erase(std::remove_if(copies.begin(), copies.end(),
+                                [drop](const copy& c) { return drop != 0 && c.node() == drop; }),
+                 copies.end());
+    if (!adds) continue;
+    auto& fresh = *disk.add_copies();
+    fresh.set_node(request.add());
+    fresh.set_state(pb::Disk::COPY_OUT);
+    fresh.set_since_ms(now_ms);
+    fresh.set_placed(vm.copies_generation());
+  }
+  return {};
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,261 @@
+// See vm_files.hpp.
+#include "runtime/state/core/vm_files.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/removals.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/hash.hpp"
+
+namespace blixard::state {
+namespace {
+
+void add_big_endian(std::string& out, std::uint64_t n) {
+  for (unsigned shift = 64; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(n >> (shift - 8)));
+}
+
+std::uint64_t big_endian(std::string_view eight_bytes) {
+  std::uint64_t out = 0;
+  for (const char c : eight_bytes) out = out << 8U | static_cast<unsigned char>(c);
+  return out;
+}
+
+// What to make an id from: what it is for, the VM's number, its created_index.
+constexpr std::size_t recipe_bytes = 1 + 8 + 8;
+
+std::string recipe(const pb::Vm& vm, made_for what) {
+  std::string out(1, static_cast<char>(what));
+  add_big_endian(out, vm.id());
+  add_big_endian(out, vm.created_index());
+  return out;
+}
+
+std::string as_id(const hash128& h) {
+  std::string out;
+  add_big_endian(out, h.high);
+  add_big_endian(out, h.low);
+  return out;
+}
+
+std::string next_id(const pb::Vm& vm, std::string_view old, log_index at, made_for what) {
+  return as_id(hash_of(object_kind::vm, at.value(), old, recipe(vm, what)));
+}
+
+template <class Ids>
+bool contains(const Ids& ids, std::uint64_t id) {
+  return std::find(ids.begin(), ids.end(), id) != ids.end();
+}
+
+pb::Disk::CopyState state_of(const pb::Disk::Copy& c) { return c.state(); }
+
+/// Of the copies that are out the one that was good for the longest; null: there is none. One that
+/// was being rewritten is a mixture.
+const pb::Disk::Copy* newest_old_copy(const pb::Disk& disk) {
+  const pb::Disk::Copy* best = nullptr;
+  for (const auto& c : disk.copies())
+    if (c.state() == pb::Disk::COPY_OUT && c.stamp() != 0 &&
+        (best == nullptr || c.stamp() > best->stamp()))
+      best = &c;
+  return best;
+}
+
+void remove_copies(pb::Disk& disk, std::span<const std::uint64_t> nodes) {
+  auto& copies = *disk.mutable_copies();
+  copies.erase(std::remove_if(copies.begin(), copies.end(),
+                              [&](const pb::Disk::Copy& c) { return contains(nodes, c.node()); }),
+               copies.end());
+}
+
+bool was_used(const pb::Vm& vm) {
+  return std::ranges::any_of(vm.disks(), [](const auto& d) { return !d.format().empty(); });
+}
+
+/// What does not fit stays with the nodes as files that somebody gave up.
+void remember_file(pb::Vm& vm, std::string id) {
+  auto& files = *vm.mutable_given_up_files();
+  if (static_cast<std::size_t>(files.size()) >= traces_max) files.erase(files.begin());
+  files.Add(std::move(id));
+}
+
+}  // namespace
+
+void remember_trace(pb::Vm& vm, std::uint64_t node) {
+  auto& traces = *vm.mutable_traces();
+  if (contains(traces, node)) return;
+  if (static_cast<std::size_t>(traces.size()) >= traces_max) traces.erase(traces.begin());
+  traces.Add(node);
+}
+
+bool has_disk(const pb::VmSpec& spec) noexcept {
+  return disk_bytes_of(spec) != 0 || !spec.qemu().disk_image().empty();
+}
+
+bool has_own_disk(const pb::Vm& vm) noexcept {
+  return std::ranges::any_of(vm.disks(),
+                             [](const auto& d) { return d.image().empty() && d.name().empty(); });
+}
+
+void make_disks(pb::Vm& vm, std::string_view id) {
+  const auto& spec = vm.spec();
+  if (spec.disk_bytes() != 0) vm.add_disks()->set_bytes(spec.disk_bytes());
+  if (!spec.qemu().disk_image().empty()) vm.add_disks()->set_image(spec.qemu().disk_image());
+  if (vm.disks_size() != 0 && id.size() == uuid_bytes)
+    vm.mutable_disks(0)->set_id(id.data(), id.size());
+}
+
+std::string made_disk_id(log_index at, std::int64_t time_ms, std::string_view what) {
+  return as_id(hash_of(object_kind::named, at.value() ^ static_cast<std::uint64_t>(time_ms), what));
+}
+
+std::vector<std::uint64_t> homes_of(const pb::Vm& vm, std::uint32_t level) {
+  std::vector<std::uint64_t> out;
+  if (level == 0 || planted(bug::disk_binds_nobody)) return out;
+  if (vm.disks().empty()) {  // none, or of the first release
+    if (has_disk(vm.spec()) && vm.node() != 0) out.push_back(vm.node());
+    return out;
+  }
+  // All disks of a VM have their copies on the same nodes.
+  for (const auto& copy : vm.disks(0).copies())
+    if (copy.state() == pb::Disk::COPY_IN_SYNC) out.push_back(copy.node());
+  std::ranges::sort(out);
+  return out;
+}
+
+std::vector<std::uint64_t> homes_of(const pb::Vm& vm, const inventory& in) {
+  auto out = homes_of(vm, in.level);
+  if (!is_unsure_of_copies(vm)) return out;
+  const auto is_there = [&](std::uint64_t home) {
+    const auto* n = in.find(node_id{home});
+    return n != nullptr && is_healthy(*n->facts) && !n->facts->removed();
+  };
+  if (!std::ranges::all_of(out, is_there)) std::erase_if(out, is_there);
+  return out;
+}
+
+node_id seat_of(const pb::Vm& vm) noexcept {
+  if (vm.node() != 0 || vm.disks().empty() || vm.disks(0).copies().empty())
+    return node_id{vm.node()};
+  const auto& copies = vm.disks(0).copies();
+  // Several that wait for one node with room for some of them would stand in each other's way.
+  if (const node_id lost{vm.left_behind().node()}; lost && is_good_on(copies, lost)) return lost;
+  const auto good = std::ranges::find(copies, pb::Disk::COPY_IN_SYNC, state_of);
+  return node_id{good == copies.end() ? 0 : good->node()};
+}
+
+void adopt_disks(pb::Vm& vm) {
+  if (!vm.disks().empty() || !has_disk(vm.spec())) return;
+  make_disks(vm, {});
+  if (vm.node() == 0) return;
+  for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(vm.node());
+  const auto phase = vm.phase();
+  const bool came_up = phase != pb::PHASE_PENDING && phase != pb::PHASE_SCHEDULED;
+  note_formats(vm, {}, came_up);
+}
+
+void name_files(pb::Vm& vm, cluster_id cluster) {
+  const auto made = [&](made_for what) {
+    return made_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what);
+  };
+  if (vm.uuid().size() != uuid_bytes) vm.set_uuid(made(made_for::machine));
+  for (auto& disk : *vm.mutable_disks())
+    if (disk.image().empty() && disk.id().size() != uuid_bytes) disk.set_id(made(made_for::disk));
+  for (auto& file : *vm.mutable_given_up_files()) file = id_of_removal(file, cluster);
+}
+
+void settle(pb::Vm& vm) {
+  for (auto& disk : *vm.mutable_disks())
+    if (disk.copies().empty()) disk.add_copies()->set_node(vm.node());
+  auto& traces = *vm.mutable_traces();
+  traces.erase(std::remove(traces.begin(), traces.end(), vm.node()), traces.end());
+}
+
+void note_formats(pb::Vm& vm, std::string_view image_format, bool runs) {
+  for (auto& disk : *vm.mutable_disks()) {
+    if (!disk.format().empty()) continue;
+    const std::string_view format = disk.image().empty() ? runs ? "raw" : "" : image_format;
+    disk.set_format(format.data(), format.size());
+  }
+}
+
+void leave_files(pb::Vm& vm, bool untouched) {
+  adopt_disks(vm);
+  settle(vm);
+  if (untouched && !was_used(vm)) {  // whatever the nodes remember of it
+    for (const auto node : nodes_with_files(vm)) remember_trace(vm, node.value());
+    for (auto& disk : *vm.mutable_disks()) disk.clear_copies();
+  }
+  remember_trace(vm, vm.node());
+}
+
+given_up give_up_copies(pb::Vm& vm, std::span<const std::uint64_t> nodes, log_index at) {
+  if (vm.disks().empty() || vm.disks(0).copies().empty()) return {};
+  for (const auto node : nodes) remember_trace(vm, node);
+  for (auto& disk : *vm.mutable_disks()) remove_copies(disk, nodes);
+  const auto& left = vm.disks(0).copies();
+  if (std::ranges::find(left, pb::Disk::COPY_IN_SYNC, state_of) != left.end()) return {};
+  if (const auto* old = newest_old_copy(vm.disks(0)); old != nullptr) {
+    const node_id node{old->node()};
+    for (auto& disk : *vm.mutable_disks())
+      for (auto& c : *disk.mutable_copies())
+        if (c.node() == node.value()) {
+          c.set_state(pb::Disk::COPY_IN_SYNC);
+          c.set_stamp(0);  // whatever its file says: there is no better one
+        }
+    return {given_up::result::older, node};
+  }
+  for (const auto& c : left) remember_trace(vm, c.node());
+  for (auto& disk : *vm.mutable_disks()) {
+    disk.clear_copies();
+    disk.clear_format();
+    if (!disk.image().empty() || planted(bug::lost_disk_comes_back)) continue;
+    remember_file(vm, disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
+    disk.set_id(next_id(vm, disk.id(), at, made_for::disk));
+  }
+  // A process writes into its folder, which goes by this id.
+  if (vm.backend() == pb::BACKEND_PROCESS) {
+    remember_file(vm, vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
+    vm.set_uuid(next_id(vm, vm.uuid(), at, made_for::machine));
+  }
+  return {given_up::result::empty, {}};
+}
+
+std::vector<node_id> nodes_with_files(const pb::Vm& vm, node_id except) {
+  std::vector<node_id> out;
+  for (const auto id : vm.traces()) out.emplace_back(id);
+  for (const auto& disk : vm.disks())
+    for (const auto& copy : disk.copies()) out.emplace_back(copy.node());
+  if (vm.node() != 0) out.emplace_back(vm.node());
+  std::ranges::sort(out);
+  out.erase(std::unique(out.begin(), out.end()), out.end());
+  std::erase(out, except);
+  return out;
+}
+
+bool outlives(const pb::Vm& vm, const pb::Disk& disk) noexcept {
+  const bool is_given_away = disk.leaving() && vm.desired() == pb::DESIRED_DELETED;
+  return disk.image().empty() && !is_firmware(disk) && (vm.keep_disks() || is_given_away);
+}
+
+std::vector<std::string> file_ids(const pb::Vm& vm) {
+  std::vector<std::string> out;
+  out.push_back(vm.uuid().empty() ? recipe(vm, made_for::machine) : vm.uuid());
+  for (const auto& disk : vm.disks())
+    if (disk.image().empty() && !outlives(vm, disk))  // else it is the user's own file, or stays
+      out.push_back(disk.id().empty() ? recipe(vm, made_for::disk) : disk.id());
+  out.insert(out.end(), vm.given_up_files().begin(), vm.given_up_files().end());
+  return out;
+}
+
+std::string id_of_removal(std::string_view removal, cluster_id cluster) {
+  if (files_of_removal(removal).size() == uuid_bytes) return std::string{removal};
+  if (removal.size() != recipe_bytes) return {};
+  return made_uuid(cluster, vm_id{big_endian(removal.substr(1, 8))}, big_endian(removal.substr(9)),
+                   static_cast<made_for>(removal.front()));
+}
+
+}  // namespace blixard::state

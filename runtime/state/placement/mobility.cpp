@@ -1,0 +1,163 @@
+// See mobility.hpp.
+#include "runtime/state/placement/mobility.hpp"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "messages/domain/labels.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/limits.hpp"
+#include "messages/machines.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+
+namespace blixard::state {
+namespace {
+
+bool lists(const google::protobuf::RepeatedPtrField<std::string>& names, const std::string& name) {
+  return std::find(names.begin(), names.end(), name) != names.end();
+}
+
+bool has_network(const pb::Node& node) { return reach_of(node).who != pb::Node::REACH_NONE; }
+
+/// What holds wherever it goes.
+reason why_never_live(const pb::Vm& vm, const pb::Node& from) {
+  if (vm.backend() == pb::BACKEND_PROCESS || vm.spec().backend() == pb::BACKEND_PROCESS)
+    return make_reason(reason::COLD_PROCESS);
+  const bool runs = vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
+  if (!runs || vm.desired() == pb::DESIRED_STOPPED) return make_reason(reason::COLD_NOT_RUNNING);
+  if (!vm.spec().devices().empty())
+    return make_reason(reason::COLD_DEVICE, {}, {vm.spec().devices(0)});
+  if (!vm.disks().empty() && !is_copied(vm)) return make_reason(reason::COLD_ONE_COPY);
+  const auto& ports = (vm.has_runs_as() ? vm.runs_as() : vm.spec()).ports();
+  if (!ports.empty() && !has_network(from))
+    return make_reason(reason::COLD_RESTRICTED, {from.id()});
+  if (vm.started_as().cpu().empty())
+    return make_reason(reason::COLD_HOST_CPU, {vm.machine().cpu().empty() ? 0U : 1U});
+  if (vm.live()) return {};
+  return vm.has_not_live() ? vm.not_live() : make_reason(reason::COLD_NOT_RUNNING);
+}
+
+reason why_not_the_same(const pb::Machine& has, const pb::Node& from, const pb::Node& to) {
+  const auto& here = from.qemu();
+  const auto& there = to.qemu();
+  if (from.accelerator() != to.accelerator())
+    return make_reason(reason::COLD_ACCELERATOR, {from.id(), to.id()},
+                       {from.accelerator(), to.accelerator()});
+  if (here.vendor() != there.vendor())
+    return make_reason(reason::COLD_VENDOR, {from.id(), to.id()}, {here.vendor(), there.vendor()});
+  if (!lists(there.cpus(), has.cpu()))
+    return make_reason(reason::COLD_NO_CPU, {to.id()}, {has.cpu()});
+  if (there.address_bits() < has.address_bits())
+    return make_reason(reason::COLD_ADDRESS_BITS,
+                       {to.id(), there.address_bits(), has.address_bits()});
+  const bool has_version = !has.type().empty() && has.type() != microvm_type;
+  if (has_version && !lists(there.types(), has.type()))
+    return make_reason(reason::COLD_NO_TYPE, {to.id()}, {has.type(), there.version()});
+  if (!has_version && here.version() != there.version())
+    return make_reason(reason::COLD_OTHER_QEMU, {from.id(), to.id()},
+                       {here.version(), there.version()});
+  return {};
+}
+
+bool is_named_model(const std::string& cpu) { return !cpu.empty() && cpu != host_cpu; }
+
+/// The nodes to which the VM could move from `home` one day, also those that are away.
+std::vector<const pb::QemuOffer*> peers_of(const inventory& in, const pb::Node& home,
+                                           const pb::VmSpec& spec) {
+  std::vector<const pb::QemuOffer*> out{&home.qemu()};
+  in.nodes.for_each([&](const node_usage& n) {
+    const pb::Node& node = *n.facts;
+    const auto is_met = [&](const pb::Constraint& c) { return satisfies(node.labels(), c); };
+    if (!node.removed() && !node.qemu().cpus().empty() && has_cpu(node, spec.cpu()) &&
+        has_firmware(node, spec) && node.accelerator() == home.accelerator() &&
+        node.qemu().vendor() == home.qemu().vendor() &&
+        n.capacity.memory_bytes >= spec.memory_bytes() &&
+        std::ranges::all_of(spec.placement().constraints(), is_met))
+      out.push_back(&node.qemu());
+  });
+  return out;
+}
+
+/// Of what the first of them offers, the best that all do; if there is none, its own best.
+template <class Names>
+std::string best_of_all(const std::vector<const pb::QemuOffer*>& peers, Names names_in) {
+  const auto& own = names_in(*peers.front());
+  for (const auto& name : own)
+    if (std::ranges::all_of(peers, [&](const auto* peer) { return lists(names_in(*peer), name); }))
+      return name;
+  return own.empty() ? std::string{} : own[0];
+}
+
+}  // namespace
+
+reason why_not_live(const pb::Vm& vm, const pb::Node& from, const pb::Node& to,
+                    std::uint32_t level) {
+  if (level < machines_level) return make_reason(reason::COLD_BY_LEVEL);
+  if (auto why = why_never_live(vm, from); why.code() != reason::NOTHING) return why;
+  if (!to.has_qemu()) return make_reason(reason::COLD_NO_QEMU, {to.id()});
+  if (!vm.nics().empty() && has_network(from) != has_network(to))
+    return has_network(to) ? make_reason(reason::COLD_NO_NETWORK, {from.id(), to.id()})
+                           : make_reason(reason::COLD_NO_NETWORK, {to.id(), from.id()});
+  return why_not_the_same(vm.started_as(), from, to);
+}
+
+bool can_move_live(const inventory& in, const pb::Vm& vm, node_id to) {
+  const auto& from = *in.find(node_id{vm.node()})->facts;
+  return why_not_live(vm, from, *in.find(to)->facts, in.level).code() == reason::NOTHING;
+}
+
+bool can_ever_move_live(const pb::Vm& vm, const pb::Node& from, std::uint32_t level) {
+  return level >= machines_level && why_never_live(vm, from).code() == reason::NOTHING;
+}
+
+bool has_cpu(const pb::Node& node, const std::string& wanted) {
+  return !is_named_model(wanted) || lists(node.qemu().cpus(), wanted);
+}
+
+reason lacks_cpu(const pb::Node& node, const std::string& wanted) {
+  auto out = make_reason(reason::LACKS_CPU, {}, {wanted});
+  if (!node.qemu().cpus().empty()) out.add_names(node.qemu().cpus(0));
+  return out;
+}
+
+void fit_machine(const inventory& in, pb::Vm& vm, const moment& now) {
+  if (!vm.has_machine() || vm.node() == 0) return;
+  const auto& home = *in.find(node_id{vm.node()})->facts;
+  if (!home.has_qemu()) return;
+  const auto& offer = home.qemu();
+  const auto& wanted = vm.spec().cpu();
+  const pb::Machine had = vm.machine();
+  const bool keeps_cpu = wanted == host_cpu || (lists(offer.cpus(), had.cpu()) &&
+                                                had.address_bits() <= offer.address_bits());
+  const bool keeps_type = lists(offer.types(), had.type());
+  if (keeps_cpu && keeps_type) return;
+  const auto peers = peers_of(in, home, vm.spec());
+  auto& machine = *vm.mutable_machine();
+  if (!keeps_cpu) {
+    const auto cpus = [](const pb::QemuOffer& o) -> const auto& { return o.cpus(); };
+    machine.set_cpu(is_named_model(wanted) ? wanted : best_of_all(peers, cpus));
+    machine.set_address_bits(
+        std::ranges::min(peers, {}, &pb::QemuOffer::address_bits)->address_bits());
+  }
+  const auto types = [](const pb::QemuOffer& o) -> const auto& { return o.types(); };
+  if (!keeps_type) machine.set_type(best_of_all(peers, types));
+  if ((!had.cpu().empty() && had.cpu() != machine.cpu()) ||
+      (!had.type().empty() && had.type() != machine.type()))
+    note(vm, now, make_reason(reason::GETS_MACHINE, {vm.node()}, {machine.cpu(), machine.type()}));
+}
+
+void note_started_as(pb::Vm& vm, const pb::VmReport::One& said) {
+  vm.clear_started_as();
+  if (!said.has_started_as()) return;
+  auto& has = *vm.mutable_started_as();
+  has.set_cpu(bounded(said.started_as().cpu(), limits::name_max_bytes));
+  has.set_address_bits(said.started_as().address_bits());
+  has.set_type(bounded(said.started_as().type(), limits::name_max_bytes));
+}
+
+}  // namespace blixard::state

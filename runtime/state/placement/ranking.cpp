@@ -1,0 +1,176 @@
+// See ranking.hpp.
+#include "runtime/state/placement/ranking.hpp"
+
+#include <algorithm>
+#include <string_view>
+
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/placement/feasibility.hpp"
+
+namespace blixard::state {
+namespace {
+
+bool can_advance(const pb::VmSpec& spec, const plan_options& o) noexcept {
+  return o.rejected_max == 0 && o.listed_max <= ranked_max / 2 && spec.ports().empty() &&
+         spec.devices().empty() && spec.placement().spread().empty();
+}
+
+}  // namespace
+
+ranking::ranking(const inventory& in, const pb::VmSpec& spec, const plan_options& options)
+    : version_(in.version),
+      spec_(std::make_unique<const pb::VmSpec>(spec)),
+      avoid_(options.avoid.begin(), options.avoid.end()),
+      homes_(options.homes.begin(), options.homes.end()),
+      options_(options),
+      by_turn_(spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN),
+      last_(in.round_robin),
+      decision_(std::make_unique<pb::Decision>()) {
+  options_.avoid = avoid_;
+  options_.homes = homes_;
+  decision_->set_inventory_version(in.version.value());
+  auto all = score_all(make_request(in, *spec_, options_), options_.rejected_max, *decision_);
+  fitting_ = all.size();
+  decision_->set_fitting(static_cast<std::uint32_t>(fitting_));
+  if (can_advance(*spec_, options_)) keep_best(all);
+  if (by_turn_) score_by_turn(all, last_);
+  put_best_first(all, options_.listed_max);
+  choose(all, options_.listed_max, *decision_);
+}
+ranking::~ranking() = default;
+
+std::size_t ranking::bytes() const {
+  return sizeof *this + spec_->SpaceUsedLong() + decision_->SpaceUsedLong() +
+         ranked_.size() * sizeof(scored);
+}
+
+/// `all` is in order of id, and is left so in round robin.
+void ranking::keep_best(std::vector<scored>& all) {
+  const auto kept = std::min(ranked_max, all.size());
+  const auto end = static_cast<std::ptrdiff_t>(kept);
+  if (by_turn_) {
+    const auto first = std::ranges::upper_bound(all, last_, {}, &scored::node) - all.begin();
+    for (std::size_t i = 0; i < kept; ++i)
+      ranked_.push_back(all[(static_cast<std::size_t>(first) + i) % all.size()]);
+    if (kept < all.size()) bound_ = all[(static_cast<std::size_t>(first) + kept) % all.size()];
+  } else {
+    if (kept < all.size()) {
+      std::ranges::nth_element(all, all.begin() + end, is_better);
+      bound_ = all[kept];
+    }
+    std::sort(all.begin(), all.begin() + end, is_better);
+    ranked_.assign(all.begin(), all.begin() + end);
+  }
+}
+
+std::uint64_t ranking::turn_of(node_id id) const noexcept {
+  return id.value() - last_.value() - 1;  // around: the one whose turn it was comes last
+}
+
+bool ranking::precedes(const scored& a, const scored& b) const noexcept {
+  return by_turn_ ? turn_of(a.node) < turn_of(b.node) : is_better(a, b);
+}
+
+bool ranking::advance(const inventory& to) {
+  if (!can_advance(*spec_, options_) || to.version < version_) return false;
+  auto r = make_request(to, *spec_, options_);
+  if (!find_changes(to, r.group) || (by_turn_ && !turn_to(to.round_robin))) return false;
+  for (const auto& c : changed_) {
+    r.members = c.members;
+    if (c.before->facts)
+      if (const auto was = score(r, *c.before)) take_out(*was);
+    r.members.reset();
+    if (const auto* now = to.find(c.id))
+      if (const auto is = score(r, *now)) put_in(*is);
+  }
+  version_ = to.version;
+  return write();
+}
+
+/// A node may have changed more than once: what it was before the first of these counts.
+bool ranking::find_changes(const inventory& to, std::string_view group) {
+  changed_.clear();
+  return to.recent.for_each_since(version_, [&](const node_change& c) {
+    auto known = std::ranges::find(changed_, c.before.id, &changed_node::id);
+    if (known == changed_.end()) {
+      if (changed_.size() == rescored_max) return false;
+      known = changed_.insert(known, {c.before.id, nullptr, std::nullopt});
+    }
+    known->before = &c.before;
+    if (!group.empty() && c.group == group) known->members = c.members;
+    return true;
+  });
+}
+
+/// Those who have had their turn go to the end of the round.
+bool ranking::turn_to(node_id last) {
+  if (last == last_) return true;
+  const auto passed = turn_of(last);
+  if (!has_all() && turn_of(bound_.node) <= passed) return false;
+  const auto had = std::ranges::partition_point(
+      ranked_, [&](const scored& s) { return turn_of(s.node) <= passed; });
+  if (has_all())
+    std::rotate(ranked_.begin(), had, ranked_.end());
+  else
+    ranked_.erase(ranked_.begin(), had);
+  last_ = last;
+  return true;
+}
+
+std::deque<scored>::iterator ranking::place_of(const scored& one) noexcept {
+  // Mostly it is one of the ends: who gets a VM was the best, and is the worst for it.
+  if (ranked_.empty() || !precedes(ranked_.front(), one)) return ranked_.begin();
+  if (precedes(ranked_.back(), one)) return ranked_.end();
+  return std::ranges::lower_bound(ranked_, one,
+                                  [&](const scored& a, const scored& b) { return precedes(a, b); });
+}
+
+void ranking::take_out(const scored& was) {
+  const auto at = place_of(was);
+  if (at != ranked_.end() && at->node == was.node) ranked_.erase(at);
+  CHECK_GT(fitting_, std::size_t{0});
+  --fitting_;
+}
+
+void ranking::put_in(const scored& is) {
+  const bool kept = has_all() || precedes(is, bound_);
+  ++fitting_;
+  if (!kept) return;
+  ranked_.insert(place_of(is), is);
+  if (ranked_.size() <= ranked_max) return;
+  bound_ = ranked_.back();
+  ranked_.pop_back();
+}
+
+bool ranking::write() {
+  if (fitting_ == 0) return false;
+  const auto listed = std::min(std::max(options_.listed_max, std::size_t{1}), fitting_);
+  decision_->set_inventory_version(version_.value());
+  decision_->set_fitting(static_cast<std::uint32_t>(fitting_));
+  decision_->clear_fixes();
+  if (by_turn_) return write_by_turn(listed);
+  if (ranked_.size() < listed) return false;
+  first_.assign(ranked_.begin(), ranked_.begin() + static_cast<std::ptrdiff_t>(listed));
+  choose(first_, options_.listed_max, *decision_);
+  return true;
+}
+
+/// A turn is a score above 0, what pushes a node behind the others takes it to 0 or below: as soon
+/// as enough are not pushed, nobody whose turn is later is better.
+bool ranking::write_by_turn(std::size_t listed) {
+  first_.clear();
+  std::size_t not_pushed = 0;
+  for (std::size_t i = 0; i < ranked_.size() && not_pushed < listed; ++i) {
+    auto one = ranked_[i];
+    if (one.score == 0) ++not_pushed;
+    one.score += share(fitting_ - i, fitting_);
+    first_.push_back(one);
+  }
+  if (not_pushed < listed && !has_all()) return false;
+  put_best_first(first_, listed);
+  choose(first_, options_.listed_max, *decision_);
+  return true;
+}
+
+}  // namespace blixard::state

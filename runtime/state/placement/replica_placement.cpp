@@ -1,0 +1,262 @@
+#include "runtime/state/placement/replica_placement.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <string_view>
+#include <tuple>
+#include <vector>
+
+#include "messages/check.hpp"
+#include "messages/domain/labels.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/limits.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/scoring.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Of thousands of nodes that many are weighed against each other: this is part of applying an
+/// entry.
+constexpr std::size_t candidates_max = 64;
+
+/// Calls `f(node)` for nodes from somewhere on, round to where it began, while it returns true.
+/// Each VM begins elsewhere.
+template <class F>
+void for_each_in_turn(const inventory& in, std::uint64_t seed, F&& f) {
+  const auto members = std::max<std::uint64_t>(1, in.nodes.size());
+  const node_id begin{1 + seed % members};
+  bool more = true;
+  in.nodes.for_each_from(begin, [&](const node_usage& n) { return more = f(n); });
+  if (more)
+    in.nodes.for_each_from(node_id{}, [&](const node_usage& n) { return n.id < begin && f(n); });
+}
+
+/// What a node has set aside of this very disk may be newer than the copies that there are: it is
+/// never written over. A full list may leave it out; then it counts that the VM was there.
+bool keeps_file_of(const pb::Node& node, const pb::Vm& vm) {
+  const auto& traces = vm.traces();
+  if (static_cast<std::size_t>(node.kept_size()) >= limits::kept_files_max &&
+      std::find(traces.begin(), traces.end(), node.id()) != traces.end())
+    return true;
+  return std::ranges::any_of(node.kept(), [&](const pb::KeptFiles& files) {
+    return std::ranges::any_of(vm.disks(),
+                               [&](const pb::Disk& disk) { return disk.id() == files.id(); });
+  });
+}
+
+/// What a node must have to take the disk, and to run the VM one day. That it runs nothing of it
+/// yet is left to that day: processors, memory, ports, and the node that it is pinned to.
+pb::VmSpec needs_of_copy(const pb::VmSpec& spec) {
+  pb::VmSpec out;
+  out.set_tenant(spec.tenant());
+  out.set_backend(pb::BACKEND_QEMU);
+  out.set_tpm(spec.tpm());
+  *out.mutable_qemu() = spec.qemu();
+  out.set_cpu(spec.cpu());
+  out.set_firmware(spec.firmware());
+  out.set_disk_bytes(disk_bytes_of(spec));
+  *out.mutable_placement()->mutable_constraints() = spec.placement().constraints();
+  return out;
+}
+
+bool has_left(const inventory& in, const pb::Disk::Copy& copy) {
+  const auto* n = in.find(node_id{copy.node()});
+  return n == nullptr || n->facts->state() == pb::NODE_LEFT;
+}
+
+/// Copies of a VM's disk, as somebody sees them who wants the right number in the right places.
+class copy_plan {
+ public:
+  copy_plan(const inventory& in, const pb::Vm& vm)
+      : in_(in), vm_(vm), wanted_(vm.spec().copies() + (vm.move_to() != 0 ? 1 : 0)) {
+    for (const auto& c : vm.disks(0).copies()) {
+      if (!stays(c)) continue;
+      ++staying_;
+      if (is_good(c)) ++good_;
+    }
+  }
+
+  [[nodiscard]] bool lacks_one() const noexcept { return staying_ < vm_.spec().copies(); }
+  /// One that can go, with every copy good that is to stay; null: there is none. On a node that
+  /// drains rather than elsewhere, out rather than good, and rather where the VM has been.
+  [[nodiscard]] const pb::Disk::Copy* spare() const {
+    const pb::Disk::Copy* out = nullptr;
+    for (const auto& c : vm_.disks(0).copies())
+      if (can_go(c) && (out == nullptr || rank(c) > rank(*out))) out = &c;
+    return out;
+  }
+
+ private:
+  /// Where it runs or goes is left to the move.
+  [[nodiscard]] bool is_in_use(const pb::Disk::Copy& c) const noexcept {
+    return c.node() == vm_.node() || c.node() == vm_.move_to();
+  }
+  [[nodiscard]] bool stays(const pb::Disk::Copy& c) const {
+    const auto* n = in_.find(node_id{c.node()});
+    return is_in_use(c) || n == nullptr || !n->facts->draining();
+  }
+  [[nodiscard]] bool can_go(const pb::Disk::Copy& c) const {
+    if (is_in_use(c)) return false;
+    if (!stays(c)) return good_ >= vm_.spec().copies();
+    return staying_ > wanted_ && (!is_good(c) || good_ > wanted_);
+  }
+  [[nodiscard]] std::tuple<bool, bool, std::ptrdiff_t> rank(const pb::Disk::Copy& c) const {
+    const auto& traces = vm_.traces();
+    const auto left = std::find(traces.begin(), traces.end(), c.node());
+    return {!stays(c), !is_good(c), left == traces.end() ? -1 : left - traces.begin()};
+  }
+
+  const inventory& in_;
+  const pb::Vm& vm_;
+  const std::uint32_t wanted_;
+  std::uint32_t staying_ = 0;
+  std::uint32_t good_ = 0;  // of these
+};
+
+/// Puts the best candidate first that can take the VM live. Not one that its group would rather
+/// avoid: each such reason takes at least 1 from a score.
+void prefer_live(const inventory& in, const pb::Vm& vm, plan_options options, pb::Decision& out) {
+  options.listed_max = SIZE_MAX;
+  options.rejected_max = 0;
+  const auto all = plan(in, vm.spec(), options);
+  const auto live = std::ranges::find_if(all.candidates(), [&](const pb::NodeScore& c) {
+    return can_move_live(in, vm, node_id{c.node()});
+  });
+  if (live == all.candidates().end() ||
+      std::floor(live->score()) < std::min(std::floor(all.candidates(0).score()), 0.0))
+    return;
+  out.set_node(live->node());
+  auto& listed = *out.mutable_candidates();
+  if (listed.empty()) return;
+  const auto place = std::min<std::ptrdiff_t>(live - all.candidates().begin(), listed.size() - 1);
+  listed[static_cast<int>(place)] = *live;
+  std::rotate(listed.pointer_begin(), listed.pointer_begin() + place,
+              listed.pointer_begin() + place + 1);
+}
+
+}  // namespace
+
+node_id node_for_copy(const inventory& in, const pb::Vm& vm) {
+  const auto spec = needs_of_copy(vm.spec());
+  request wanted = make_request(in, spec, {});
+  const bool is_only_a_disk = vm.spec().name().empty();
+  if (in.level >= own_system_level && (is_only_a_disk || !boots_default_guest(vm.spec())))
+    wanted.needs_guest = false;
+  std::vector<std::string_view> zones;
+  for (const auto& copy : vm.disks(0).copies())
+    if (const auto* n = in.find(node_id{copy.node()}))
+      zones.push_back(zone_of(*n->facts, zone_label));
+  const auto& traces = vm.traces();
+  node_id best;
+  std::tuple<bool, bool, std::int64_t> best_score;
+  std::size_t candidates = 0;
+  for_each_in_turn(in, vm.created_index(), [&](const node_usage& n) {
+    if (copy_on(vm, n.id) != nullptr || keeps_file_of(*n.facts, vm) ||
+        !find_objections(wanted, n, nullptr))
+      return true;
+    const auto free =
+        n.capacity.disk_bytes - std::min(n.capacity.disk_bytes, n.allocated.disk_bytes);
+    const std::tuple score{
+        std::ranges::find(zones, zone_of(*n.facts, zone_label)) == zones.end(),
+        // What it keeps of the VM from before may be all that is left of something.
+        std::find(traces.begin(), traces.end(), n.id.value()) == traces.end(),
+        n.capacity.disk_bytes == 0 ? 0 : share(free, n.capacity.disk_bytes)};
+    if (!best || score > best_score) {
+      best = n.id;
+      best_score = score;
+    }
+    return ++candidates < candidates_max;
+  });
+  return best;
+}
+
+void add_copies(const inventory& in, pb::Vm& vm, std::int64_t now_ms) {
+  if (!is_copied(vm)) return;
+  while (static_cast<std::uint32_t>(vm.disks(0).copies_size()) < vm.spec().copies()) {
+    pb::CopyPlace request;
+    request.set_generation(vm.copies_generation());
+    request.set_add(node_for_copy(in, vm).value());
+    if (request.add() == 0) break;
+    CHECK(place_copy(vm, request, now_ms));
+  }
+}
+
+bool copies_can_change(const pb::Vm& vm, std::uint32_t level) noexcept {
+  return vm.phase() == pb::PHASE_RUNNING ||
+         (vm.phase() == pb::PHASE_PAUSED && level >= drains_level);
+}
+
+std::optional<pb::CopyPlace> copies_wanted(const inventory& in, const pb::Vm& vm,
+                                           std::int64_t now_ms, std::int64_t patience_ms) {
+  const bool has_copies = vm.move_to() != 0 ? can_be_copied(vm) : is_copied(vm);
+  if (!copies_can_change(vm, in.level) || !has_copies) return std::nullopt;
+  pb::CopyPlace request;
+  request.set_vm(vm.id());
+  request.set_generation(vm.copies_generation());
+  const copy_plan plan{in, vm};
+  if (const auto* spare = plan.spare(); spare != nullptr) {
+    request.set_drop(spare->node());
+    return request;
+  }
+  // It was there when the move began, and the entry that takes it away was on its way.
+  if (const auto* target = in.find(node_id{vm.move_to()});
+      target != nullptr && is_healthy(*target->facts) && copy_on(vm, target->id) == nullptr) {
+    request.set_add(vm.move_to());
+    return request;
+  }
+  const node_id next = node_for_copy(in, vm);
+  if (plan.lacks_one() && next) {
+    request.set_add(next.value());
+    return request;
+  }
+  for (const auto& c : vm.disks(0).copies()) {
+    if (c.node() == vm.node() || is_good(c)) continue;
+    const bool waited = c.state() == pb::Disk::COPY_OUT && now_ms - c.since_ms() >= patience_ms;
+    if (!has_left(in, c) && !(waited && next)) continue;
+    request.set_drop(c.node());
+    return request;
+  }
+  return std::nullopt;
+}
+
+bool is_about_leaving(const inventory& in, const pb::Vm& vm, const pb::VmExplain& q) {
+  const auto* node = in.find(node_id{vm.node()});
+  return node != nullptr && (q.elsewhere() || node->facts->draining());
+}
+
+pb::Decision plan_of_move(const inventory& in, const pb::Vm& vm, plan_options options) {
+  options.leaves = node_id{vm.node()};
+  auto homes = homes_of(vm, in);
+  std::erase_if(homes, [&](std::uint64_t home) {  // who moves a VM anywhere does not mean these
+    const auto* n = in.find(node_id{home});
+    return home == vm.node() || n == nullptr || n->facts->cordoned() ||
+           (in.level >= drains_level && n->facts->state() == pb::NODE_CORDONED);
+  });
+  const auto* from = in.find(node_id{vm.node()});
+  const bool may_be_live = from != nullptr && can_ever_move_live(vm, *from->facts, in.level);
+  const auto is_cold = [&](const pb::Decision& d) {
+    return may_be_live && !can_move_live(in, vm, node_id{d.node()});
+  };
+  const auto among = [&](std::span<const std::uint64_t> nodes) {
+    options.homes = nodes;
+    auto best = plan(in, vm.spec(), options);
+    if (best.node() != 0 && is_cold(best)) prefer_live(in, vm, options, best);
+    return best;
+  };
+  auto by_copy = homes.empty() ? pb::Decision{} : among(homes);
+  if (by_copy.node() != 0 && !is_cold(by_copy)) return by_copy;
+  auto out = among({});
+  // A whole disk is copied rather than a guest is ended.
+  if (by_copy.node() != 0) return out.node() != 0 && !is_cold(out) ? out : by_copy;
+  if (out.node() != 0 || !vm.outgrown()) return out;
+  auto as_it_was = as_it_runs_here(vm);
+  as_it_was.clear_outgrown();
+  return plan_of_move(in, as_it_was, options);
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,233 @@
+// Names and their roles (permissions.hpp).
+//
+// There is no switch: without rows "*" is admin, and a name without a row has what "*" has. Nobody
+// gives or takes a role in a tenant where he is no admin himself. The certificate of a member may
+// do everything, whatever the rows say, so nobody is locked out for good.
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/cluster/tokens.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t names_max = 10'000;
+constexpr int grants_max = 256;  // of one name
+constexpr std::size_t token_id_bytes = 3;
+
+const access_table& rows(const machine::tables& t) { return std::get<access_table>(t.all); }
+
+rights of_name(const access_table::tree& names, std::string_view name) {
+  const auto* row = names.find(name);
+  if (row == nullptr ||
+      (planted(rights_bug::empty_row_is_anybody) && row->message->grants().empty()))
+    row = names.find(anybody);
+  return row == nullptr ? rights{} : rights{row->message};
+}
+
+rights of_who(const inventory& nodes, const access_table::tree& names,
+              const token_table::tree& tokens, const pb::Who& who) {
+  if (who.outside()) return rights::none();
+  if (who.node() != 0) {
+    const auto* node = nodes.find(node_id{who.node()});
+    return node == nullptr || is_member(*node->facts) ? rights{} : rights::none();
+  }
+  // The door may not have heard that it was revoked.
+  if (!who.token().empty() && !planted(rights_bug::revoked_token_counts)) {
+    const auto* token = tokens.find(std::string_view{who.token()});
+    if (token == nullptr || who.name().empty() || token->message->name() != who.name())
+      return rights::none();
+  }
+  return of_name(names, who.name());
+}
+
+/// The row that the command leaves.
+pb::Access row_after(const machine::tables& t, const pb::AccessSet& wanted) {
+  const auto* old = rows(t).find(wanted.name());
+  pb::Access row = old == nullptr || wanted.tenant().empty() ? pb::Access{} : *old;
+  row.set_name(wanted.name());
+  auto& grants = *row.mutable_grants();
+  const auto is_its = [&](const auto& grant) { return grant.tenant() == wanted.tenant(); };
+  grants.erase(std::remove_if(grants.begin(), grants.end(), is_its), grants.end());
+  if (wanted.role() == pb::ROLE_NONE) return row;
+  auto& grant = *grants.Add();
+  grant.set_tenant(wanted.tenant());
+  grant.set_role(wanted.role());
+  std::sort(grants.pointer_begin(), grants.pointer_end(),
+            [](const auto* a, const auto* b) { return a->tenant() < b->tenant(); });
+  return row;
+}
+
+/// An admin of each tenant in which the name's role changes: a first row also ends what it had as
+/// anybody, and without its row it has that again.
+void may_set(const machine::tables& t, const pb::Command& c, judge& j) {
+  const auto& wanted = c.access_set();
+  const std::string_view what = wanted.forget()                  ? "`access delete`"
+                                : wanted.role() == pb::ROLE_NONE ? "`access revoke`"
+                                                                 : "`access grant`";
+  if (wanted.tenant().empty() || wanted.forget())
+    return j.takes(pb::ROLE_ADMIN, everywhere, std::string{what} + " for all tenants");
+  j.takes(pb::ROLE_ADMIN, wanted.tenant(), what);
+  if (rows(t).find(wanted.name()) != nullptr) return;
+  const auto had = of_name(rows(t).items(), wanted.name()).grants();
+  for (const auto& grant : had.grants())
+    j.takes(pb::ROLE_ADMIN, grant.tenant(),
+            "the first row for " + quote(wanted.name()) + ", which ends what it has as '*',");
+}
+
+bool is_valid_access(const pb::AccessSet& wanted, pb::Answer& answer) {
+  const auto no = [&](std::string why) {
+    refuse(answer, errc::invalid_argument, std::move(why));
+    return false;
+  };
+  if (wanted.name() != anybody && !is_dns_label(wanted.name()))
+    return no("the name " + quote(wanted.name()) + name_rule);
+  if (!pb::Role_IsValid(wanted.role())) return no("this version does not know that role");
+  if (wanted.tenant().empty())
+    return wanted.role() == pb::ROLE_NONE || no("a role needs a tenant, or '*' for all");
+  return wanted.tenant() == everywhere || is_dns_label(wanted.tenant()) ||
+         no("tenant " + quote(wanted.tenant()) + name_rule);
+}
+
+void set_access(const at_work& w, const pb::AccessSet& wanted, pb::Answer& answer) {
+  if (!is_valid_access(wanted, answer)) return;
+  auto& table = std::get<access_table>(w.tables.all);
+  if (wanted.forget()) {
+    if (!table.erase(wanted.name()))
+      return refuse(answer, errc::not_found, quote(wanted.name()) + " has no row",
+                    "see `access list`");
+    answer.mutable_done();
+    return;
+  }
+  const auto* old = table.find(wanted.name());
+  if (auto why = why_not_with_its_tokens(w.tables, wanted, w.time_ms))
+    return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
+  auto row = row_after(w.tables, wanted);
+  const bool takes_one = wanted.role() == pb::ROLE_NONE && !wanted.tenant().empty();
+  if (takes_one && (old == nullptr || old->grants_size() == row.grants_size()))
+    return refuse(answer, errc::not_found,
+                  quote(wanted.name()) + " has no role of its own in " + quote(wanted.tenant()),
+                  "see `access list`; without --tenant all its roles go");
+  if (old == nullptr && table.items().size() >= names_max && wanted.name() != anybody)
+    return refuse(answer, errc::quota_exceeded,
+                  "the cluster has " + std::to_string(names_max) + " names, its limit",
+                  "`access delete NAME` removes one");
+  if (row.grants_size() > grants_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "a name has roles in " + std::to_string(grants_max) + " tenants at most",
+                  "--tenant '*' gives it a role in all");
+  auto& shown = *answer.mutable_access()->add_items();
+  shown.set_name(row.name());
+  for (const auto& grant : row.grants())
+    if (w.tables.of_asker.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
+  table.put(std::move(row));
+}
+
+/// An admin sees the roles in his tenants; everybody sees his own. Encoded; empty: nothing.
+std::string row_as_seen(const pb::Access& row, const std::string& asker, const rights& has) {
+  if (row.name() == asker || has.in(everywhere) == pb::ROLE_ADMIN) return row.SerializeAsString();
+  pb::Access shown;
+  for (const auto& grant : row.grants())
+    if (has.in(grant.tenant()) == pb::ROLE_ADMIN) *shown.add_grants() = grant;
+  if (!shown.grants().empty()) shown.set_name(row.name());
+  return shown.SerializeAsString();
+}
+
+std::unique_ptr<listing> list_access(const machine::tables& t, const pb::Query& query,
+                                     const list_options& options) {
+  return std::make_unique<named_listing<access_table, pb::AccessItems>>(
+      pb::Answer::kAccessFieldNumber, rows(t), query.access_list().limit(),
+      query.access_list().after(),
+      [asker = query.who().name(), has = options.of_asker](const auto& i) {
+        return row_as_seen(*i.message, asker, has);
+      });
+}
+
+void whoami(const machine::tables& t, const pb::Query& query, pb::Answer& out) {
+  const auto& who = query.who();
+  auto& caller = *out.mutable_caller();
+  *caller.mutable_who() = who;
+  *caller.mutable_grants() = t.rights_of(who).grants().grants();
+  caller.set_as_anybody(who.node() == 0 && rows(t).find(who.name()) == nullptr);
+  if (const auto* token = std::get<token_table>(t.all).find(who.token()))
+    caller.set_ends_ms(token->ends_ms());
+  caller.set_own_authority(!std::get<authority_table>(t.all).items().empty());
+}
+
+}  // namespace
+
+std::string token_id(std::string_view hash) { return hex_of(hash.substr(0, token_id_bytes)); }
+
+rights machine::tables::rights_of(const pb::Who& asker) const {
+  return of_who(vms_and_nodes.inventory(), rows(*this).items(), std::get<token_table>(all).items(),
+                asker);
+}
+
+rights machine::rights_of(const pb::Who& who) const { return t_->rights_of(who); }
+
+std::optional<error> machine::refusal_of(const pb::Query& query, query_needs needs) const {
+  judge j{query.who(), t_->rights_of(query.who())};
+  needs(*t_, query, j);
+  return j.refusal();
+}
+
+std::optional<error> machine::refusal_of(const pb::Query& query) const {
+  const auto* rule = rule_of_query(static_cast<std::uint32_t>(query.q_case()));
+  if (rule != nullptr) return refusal_of(query, rule->needs);
+  return refusal_of(query, needs::any_role);  // completion, or what answer() refuses
+}
+
+rights_view machine::for_doors() const {
+  return {inventory(), rows(*t_).items(), std::get<token_table>(t_->all).items(),
+          std::get<authority_table>(t_->all).items(), applied_index()};
+}
+
+hash128 machine::rights_stamp() const noexcept {
+  auto sum = rows(*t_).sum();
+  sum += std::get<token_table>(t_->all).sum();
+  sum += std::get<authority_table>(t_->all).sum();
+  return sum;
+}
+
+rights rights_view::of(const pb::Who& who) const { return of_who(*nodes, names, tokens, who); }
+
+const pb::Token* rights_view::token(std::string_view hash) const {
+  const auto id = token_id(hash);
+  const auto* found = tokens.find(std::string_view{id});
+  return found != nullptr && found->message->hash() == hash ? found->message.get() : nullptr;
+}
+
+std::string rights_view::noted_key(node_id id) const {
+  const auto* node = nodes->find(id);
+  if (node != nullptr && is_member(*node->facts)) return node->facts->key();
+  const pb::Token* latest = nullptr;
+  tokens.for_each([&](const token_table::item& i) {
+    const auto& token = *i.message;
+    if (token.host() != id.value() || token.key().empty()) return;
+    if (latest == nullptr || token.used_ms() > latest->used_ms()) latest = &token;
+  });
+  return latest == nullptr ? std::string{} : latest->key();
+}
+
+const noun& access_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun names_and_roles{
+      .commands = {{c::kAccessSetFieldNumber, rights_level, proposer::client, room::not_needed,
+                    may_set, run<&c::access_set, set_access>}},
+      .queries = {
+          {.field = q::kAccessListFieldNumber, .needs = needs::any_role, .list = list_access},
+          {.field = q::kWhoamiFieldNumber, .needs = needs::nothing, .answer = whoami}}};
+  return names_and_roles;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,133 @@
+// What the cluster as a whole is asked: its level (level.hpp), its members, its digest.
+#include <algorithm>
+#include <vector>
+
+#include "runtime/state/core/condition.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/cluster_plan.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,
+                                    std::span<const std::uint64_t> vouched) {
+  std::vector<node_id> out;
+  in.nodes.for_each([&](const node_usage& n) {
+    const auto& node = *n.facts;
+    if (node.state() == pb::NODE_LEFT || node.removed() || node.level() >= level) return;
+    if (std::ranges::find(vouched, n.id.value()) == vouched.end()) out.push_back(n.id);
+  });
+  return out;
+}
+
+std::string too_new(std::uint32_t level) {
+  return "the data follows rules of level " + std::to_string(level) +
+         ", this program knows those up to " + std::to_string(limits::level) +
+         ": start a newer one";
+}
+
+namespace {
+
+/// VMs of the first release have ids that only nodes could make.
+void name_all_files(fleet& all, cluster_id cluster) {
+  std::vector<vm_ptr> old;
+  all.vms().for_each([&](const vm_item& i) {
+    if (i.vm->uuid().empty()) old.push_back(i.vm);
+  });
+  for (const auto& vm : old) {
+    pb::Vm now = *vm;
+    adopt_disks(now);
+    name_files(now, cluster);
+    all.put_vm(std::move(now));
+  }
+}
+
+/// A VM that runs steadily is not written again by itself, and would go without a number for its
+/// stay (fleet::number_stay): the next outage would end it.
+void number_all_stays(fleet& all) {
+  std::vector<vm_ptr> placed;
+  all.vms().for_each([&](const vm_item& i) {
+    if (i.vm->node() != 0) placed.push_back(i.vm);
+  });
+  for (const auto& vm : placed) all.put_vm(*vm);
+}
+
+/// Of a level that this program does not know it takes the number, so that whoever runs it sees it
+/// and stops (inventory.level).
+void raise_level(const at_work& w, const pb::ClusterLevel& wanted, pb::Answer& answer) {
+  auto& all = w.vms_and_nodes;
+  const auto now = all.inventory().level;
+  if (wanted.level() <= now) return;  // two leaders asked for the same
+  const auto& vouched = wanted.vouched();
+  const auto behind = members_behind(all.inventory(), wanted.level(),
+                                     {vouched.data(), static_cast<std::size_t>(vouched.size())});
+  if (!behind.empty())
+    return refuse(answer, errc::invalid_state,
+                  "the program of node " + to_string(behind.front()) + " does not know level " +
+                      std::to_string(wanted.level()));
+  if (now == 0 && wanted.cluster_id() != 0) {
+    const cluster_id cluster{wanted.cluster_id()};
+    name_all_files(all, cluster);
+    give_range(w, cluster);
+  }
+  all.set_level(wanted.level());
+  note(w, {"cluster"}, words::make_reason(words::reason::CLUSTER_HAS_LEVEL, {wanted.level()}));
+  if (now < give_back_level && wanted.level() >= give_back_level) number_all_stays(all);
+}
+
+void show_status(const machine::tables& t, pb::Answer& out) {
+  auto* status = out.mutable_status();
+  status->set_applied_index(t.applied.value());
+  const auto& in = t.vms_and_nodes.inventory();
+  in.nodes.for_each([&](const node_usage& n) {
+    if (n.facts->state() == pb::NODE_LEFT) return;
+    auto* m = status->add_members();
+    m->set_id(n.id.value());
+    m->set_address(n.facts->address());
+    m->set_state(std::string{to_string(condition_of(*n.facts, {}))});
+    m->set_version(n.facts->version());
+    m->set_name(n.facts->name());
+    m->set_certificate_ends(n.facts->certificate_ends());
+  });
+  (void)summarize(in, node_id{}, *status->mutable_summary());
+  status->set_level(in.level);
+  if (in.level < limits::level)
+    for (const node_id id : members_behind(in, limits::level)) status->add_behind(id.value());
+}
+
+void digest_at(const machine::tables& t, const pb::DigestAt& q, pb::Answer& out) {
+  if (q.index() != 0 && q.index() != t.applied.value())
+    return refuse(out, errc::unavailable,
+                  "index " + std::to_string(q.index()) +
+                      (q.index() > t.applied.value() ? " is not applied yet" : " has passed") +
+                      ": the state is at " + to_string(t.applied));
+  out.mutable_digest()->set_index(t.applied.value());
+  out.mutable_digest()->set_digest(to_hex(t.digest()));
+}
+
+}  // namespace
+
+const noun& cluster_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun cluster{
+      .commands = {{c::kClusterLevelFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::cluster_level, raise_level>}},
+      .queries = {
+          {.field = q::kClusterStatusFieldNumber,
+           .needs = needs::any_role_or_itself,
+           .answer = [](const machine::tables& t, const q&,
+                        pb::Answer& out) { show_status(t, out); }},
+          {.field = q::kClusterPlanFieldNumber, .needs = needs::any_role, .list = list_forecast},
+          {.field = q::kDigestFieldNumber,
+           .needs = needs::any_role,
+           .answer = reply<&q::digest, digest_at>}}};
+  return cluster;
+}
+
+}  // namespace blixard::state

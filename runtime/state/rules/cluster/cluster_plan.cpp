@@ -1,0 +1,166 @@
+// See cluster_plan.hpp.
+#include "runtime/state/rules/cluster/cluster_plan.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/proto.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/rules/cluster/forecast.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+
+namespace blixard::state {
+namespace {
+
+using node_ids = google::protobuf::RepeatedField<std::uint64_t>;
+
+void sort_once_each(node_ids& ids) {
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+}
+
+bool could_register(const pb::WhatIf::NewNode& node) {
+  constexpr std::uint64_t most = 1ULL << 50;  // as nodes.cpp
+  return node.vcpus() != 0 && node.memory_bytes() != 0 &&
+         std::max({node.vcpus(), node.memory_bytes(), node.disk_bytes()}) <= most &&
+         node.labels_size() <= spec_limits::labels;
+}
+
+/// False: the answer says what is wrong with it.
+bool can_be_answered(const inventory& in, const pb::WhatIf& q, pb::Answer& answer) {
+  const auto no = [&](errc code, std::string why, std::string hint = {}) {
+    refuse(answer, code, std::move(why), std::move(hint));
+    return false;
+  };
+  if (q.add_size() + q.drain_size() + q.fail_size() > what_if_max_nodes)
+    return no(errc::too_large,
+              "a plan is about " + std::to_string(what_if_max_nodes) + " nodes at most");
+  if (!std::ranges::all_of(q.add(), could_register))
+    return no(errc::invalid_argument,
+              "a new node needs vcpus and memory, at most 2^50 of each, and at most 64 labels");
+  node_ids back;
+  if (q.back() != 0) back.Add(q.back());
+  if (!back.empty() && q.add_size() + q.drain_size() + q.fail_size() != 0)
+    return no(errc::invalid_argument, "a plan with --back is about nothing else");
+  for (const auto* ids : {&q.drain(), &q.fail(), &std::as_const(back)})
+    for (const auto id : *ids)
+      if (const auto* n = in.find(node_id{id}); n == nullptr || n->facts->state() == pb::NODE_LEFT)
+        return no(errc::not_found, "there is no node " + std::to_string(id), "see `node list`");
+  return true;
+}
+
+class forecast_listing final : public listing {
+ public:
+  forecast_listing(const fleet& all, pb::WhatIf question, list_options options)
+      : vms_(all.vms()),
+        disks_(all.loose_disks().items()),
+        nodes_(all.inventory()),
+        question_(std::move(question)),
+        options_(std::move(options)) {
+    if (!can_be_answered(nodes_, question_, answer_)) return;
+    sort_once_each(*question_.mutable_drain());
+    sort_once_each(*question_.mutable_fail());
+  }
+
+  bool go_on() override {
+    if (answer_.error() != 0) return false;
+    if (!forecast_) {
+      if (!gather()) forecast_.emplace(nodes_, question_, std::move(concerned_));
+      return true;
+    }
+    if (forecast_->go_on() || look_at_disks(*answer_.mutable_forecast())) return true;
+    write(*answer_.mutable_forecast());
+    return false;
+  }
+  /// Nothing is there before the end, and no other node is to make it all again.
+  [[nodiscard]] std::size_t bytes() const noexcept override { return 0; }
+  [[nodiscard]] std::vector<slice> take(const pb::Answer& head) override {
+    answer_.MergeFrom(head);
+    return {to_slice(answer_)};
+  }
+
+ private:
+  [[nodiscard]] bool is_to_come_back(const pb::Vm& vm) const {
+    if (question_.back() == 0 || vm.node() == 0 || vm.node() == question_.back() ||
+        vm.desired() == pb::DESIRED_DELETED)
+      return false;
+    const auto& had = nodes_.find(node_id{question_.back()})->facts->drained();
+    return std::binary_search(had.begin(), had.end(), vm.id());
+  }
+
+  /// Looks at some more VMs. False: that was all.
+  bool gather() {
+    std::size_t seen = 0;
+    vms_.for_each_from(next_, [&](const vm_item& i) {
+      next_ = i.id;
+      if (++seen > units_per_step) return false;
+      if (forecast::concerns(question_, *i.vm) || is_to_come_back(*i.vm))
+        concerned_.push_back(i.vm);
+      return true;
+    });
+    return seen > units_per_step;
+  }
+
+  /// At some more of those that no VM has; each may take a placement. False: that was all.
+  bool look_at_disks(pb::Forecast& out) {
+    constexpr int disks_per_step = 16;
+    constexpr int disks_named_max = 100;
+    int seen = 0;
+    disks_.for_each_from(std::string_view{next_disk_}, [&](const disk_table::item& i) {
+      if (++seen > disks_per_step) {
+        next_disk_ = i.message->key();
+        return false;
+      }
+      auto fate = forecast_->fate_of_disk(*i.message);
+      if (!fate) return true;
+      out.set_disk_count(out.disk_count() + 1);
+      if (options_.of_asker.sees(fate->tenant()) && out.disks_size() < disks_named_max)
+        *out.add_disks() = std::move(*fate);
+      return true;
+    });
+    return seen > disks_per_step;
+  }
+
+  void write(pb::Forecast& out) {
+    out.mutable_counts()->Resize(pb::Fate::What_ARRAYSIZE, 0);
+    std::size_t size = 0;
+    for (auto& one : forecast_->take()) {
+      ++(*out.mutable_counts())[one.fate.what()];
+      if (!options_.of_asker.sees(one.fate.tenant())) continue;
+      size += one.fate.ByteSizeLong();
+      if (std::cmp_less(out.vms_size(), items_of(0)) && size <= limits::list_max_bytes)
+        *out.add_vms() = std::move(one.fate);
+      else
+        out.set_truncated(true);
+    }
+    out.mutable_added()->Add(forecast_->added().begin(), forecast_->added().end());
+    *out.mutable_off() = question_.drain();
+    out.mutable_off()->MergeFrom(question_.fail());
+    sort_once_each(*out.mutable_off());
+    voters{nodes_, options_.see}.count(out);
+  }
+
+  const vm_tree vms_;
+  const disk_table::tree disks_;
+  const inventory nodes_;
+  pb::WhatIf question_;
+  const list_options options_;
+  vm_id next_;  // where gather() goes on
+  std::string next_disk_;
+  std::vector<vm_ptr> concerned_;
+  std::optional<forecast> forecast_;
+  pb::Answer answer_;
+};
+
+}  // namespace
+
+std::unique_ptr<listing> list_forecast(const machine::tables& t, const pb::Query& q,
+                                       const list_options& options) {
+  return std::make_unique<forecast_listing>(t.vms_and_nodes, q.cluster_plan(), options);
+}
+
+}  // namespace blixard::state

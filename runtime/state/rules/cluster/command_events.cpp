@@ -1,0 +1,309 @@
+// See command_events.hpp.
+#include "runtime/state/rules/cluster/command_events.hpp"
+
+#include <google/protobuf/descriptor.h>
+
+#include <algorithm>
+
+#include "messages/uuid.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/describe/events.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+using cmd = pb::Command;
+
+std::string_view tenant_or_none(std::string_view tenant) noexcept {
+  return tenant == everywhere ? std::string_view{} : tenant;
+}
+
+template <class Part>
+command_gist of_tenant(std::string_view word, const Part& part, std::uint64_t variant = 0) {
+  return {.about = {word, tenant_or_default(part.tenant()), part.name()}, .n = {0, variant}};
+}
+
+command_gist with_number(command_gist gist, std::uint64_t number) {
+  gist.n[gist.numbers++] = number;
+  return gist;
+}
+
+command_gist with_detail(command_gist gist, std::string_view detail) {
+  gist.detail = detail;
+  return gist;
+}
+
+void add_setting(command_gist& gist, int field, std::uint64_t value) {
+  gist.n[gist.numbers++] = static_cast<std::uint64_t>(field);
+  gist.n[gist.numbers++] = value;
+}
+
+command_gist of_quota(const pb::QuotaSet& set) {
+  using q = pb::Quota;
+  const auto& quota = set.quota();
+  command_gist out{.about = {"quota", quota.tenant(), quota.tenant()}};
+  const auto add = [&](int field, bool is_given, std::uint64_t value) {
+    if (std::ranges::count(set.lift(), static_cast<std::uint32_t>(field)) != 0)
+      add_setting(out, field, words::no_limit);
+    else if (is_given)
+      add_setting(out, field, value);
+  };
+  add(q::kVmsFieldNumber, quota.has_vms(), quota.vms());
+  add(q::kVcpusFieldNumber, quota.has_vcpus(), quota.vcpus());
+  add(q::kMemoryBytesFieldNumber, quota.has_memory_bytes(), quota.memory_bytes());
+  add(q::kDiskBytesFieldNumber, quota.has_disk_bytes(), quota.disk_bytes());
+  return out;
+}
+
+command_gist of_settings(const pb::ClusterSettings& set) {
+  using s = pb::ClusterSettings;
+  command_gist out{.about = {"cluster"}};
+  if (set.has_voters()) add_setting(out, s::kVotersFieldNumber, set.voters());
+  if (set.has_failover_after_seconds())
+    add_setting(out, s::kFailoverAfterSecondsFieldNumber, set.failover_after_seconds());
+  if (set.has_keep_deleted_seconds())
+    add_setting(out, s::kKeepDeletedSecondsFieldNumber, set.keep_deleted_seconds());
+  if (set.has_verify_every_seconds())
+    add_setting(out, s::kVerifyEverySecondsFieldNumber, set.verify_every_seconds());
+  if (set.has_moves_at_once()) add_setting(out, s::kMovesAtOnceFieldNumber, set.moves_at_once());
+  if (set.has_shutdown_drain_seconds())
+    add_setting(out, s::kShutdownDrainSecondsFieldNumber, set.shutdown_drain_seconds());
+  return out;
+}
+
+/// Of a list, how long it is.
+command_gist of_network(const pb::NetworkSet& set) {
+  using n = pb::Network;
+  const auto& network = set.network();
+  command_gist out{.about = {"network", {}, network.name()}};
+  const auto is_given = [&](int field) {
+    return std::ranges::count(set.fields(), static_cast<std::uint32_t>(field)) != 0;
+  };
+  if (is_given(n::kSubnetFieldNumber)) out.detail = network.subnet();
+  for (const auto& [field, value] : {std::pair{n::kNatFieldNumber, network.nat() ? 1 : 0},
+                                     {n::kDnsFieldNumber, network.dns_size()},
+                                     {n::kReservedFieldNumber, network.reserved_size()},
+                                     {n::kTenantsFieldNumber, network.tenants_size()}})
+    if (is_given(field)) add_setting(out, field, static_cast<std::uint64_t>(value));
+  return out;
+}
+
+command_gist of_access(const pb::AccessSet& set) {
+  const std::uint64_t variant = set.forget()                  ? 3
+                                : set.role() != pb::ROLE_NONE ? 0
+                                : set.tenant().empty()        ? 2
+                                                              : 1;
+  return {.about = {"access", tenant_or_none(set.tenant()), set.name()},
+          .n = {0, variant, static_cast<std::uint64_t>(set.role())},
+          .numbers = 3,
+          .detail = set.tenant()};
+}
+
+command_gist of_token(const pb::TokenCreate& create) {
+  const bool is_whole = create.hash().size() == sha256::bytes;
+  return {.about = {"token", {}, {}, create.host()},
+          .made_name = is_whole ? token_id(create.hash()) : std::string{},
+          .n = {0, create.name().empty() ? 1U : 0U},
+          .detail = create.name()};
+}
+
+command_gist of_image(const pb::Image& image, std::uint64_t node) {
+  const bool is_snapshot = image.has_source();
+  return {.about = {is_snapshot ? "snapshot" : "image", tenant_or_none(tenant_of(image)),
+                    image.name(), node},
+          .n = {0, is_snapshot ? 1U : 0U},
+          .detail = image.source().vm()};
+}
+
+// Who asks sees the event, so it does not say whose something is that is not there for him.
+command_gist of_image_named(const machine::tables& t, const std::string& name) {
+  const auto* image = std::get<image_table>(t.all).find(name);
+  if (image != nullptr && sees(t.of_asker, *image)) return of_image(*image, 0);
+  return {.about = {"image", {}, name}};
+}
+
+command_gist of_rule_named(const machine::tables& t, const std::string& name) {
+  const auto* rule = std::get<rule_table>(t.all).find(name);
+  const bool is_seen = rule != nullptr && t.of_asker.sees(rule->to_tenant());
+  return {.about = {"rule", is_seen ? rule->to_tenant() : std::string_view{}, name}};
+}
+
+command_gist of_policy_named(const machine::tables& t, const std::string& name,
+                             std::uint64_t variant = 0) {
+  const auto* policy = std::get<policy_table>(t.all).find(name);
+  const bool is_seen = policy != nullptr && t.of_asker.sees(policy->tenant());
+  return {.about = {"policy", is_seen ? tenant_or_none(policy->tenant()) : "", name},
+          .n = {0, variant}};
+}
+
+std::optional<command_gist> of_policy(const machine::tables& t, const cmd& c) {
+  switch (c.op_case()) {
+    case cmd::kPolicyCreate: {
+      const auto& policy = c.policy_create().policy();
+      return command_gist{
+          .about = {"policy", tenant_or_none(tenant_or_default(policy.tenant())), policy.name()}};
+    }
+    case cmd::kPolicySet:
+      return of_policy_named(t, c.policy_set().policy().name(),
+                             c.policy_set().secrets().empty() ? 0 : 1);
+    case cmd::kPolicyDelete:
+      return of_policy_named(t, c.policy_delete());
+    case cmd::kPolicyRun: {
+      const auto& run = c.policy_run();
+      if (run.vm().empty()) return of_policy_named(t, run.name());
+      return command_gist{.about = {"vm", tenant_or_default(run.tenant()), run.vm()}, .n = {0, 1}};
+    }
+    case cmd::kPolicyForget:
+      return command_gist{.about = {"cluster"}, .detail = c.policy_forget()};
+    default:
+      return std::nullopt;
+  }
+}
+
+command_gist by_its_fields(const cmd& c) {
+  using field = google::protobuf::FieldDescriptor;
+  const auto* op = cmd::descriptor()->FindFieldByNumber(c.op_case());
+  const std::string_view words{op->name()};
+  command_gist out{.about = {words.substr(0, words.find('_'))}};
+  const auto text = [](const google::protobuf::Message& m, const field* f) -> std::string_view {
+    if (f == nullptr || f->is_repeated() || f->type() != field::TYPE_STRING) return {};
+    return m.GetReflection()->GetStringReference(m, f, nullptr);
+  };
+  out.about.name = text(c, op);
+  if (op->type() != field::TYPE_MESSAGE) return out;
+  const auto& part = cmd::GetReflection()->GetMessage(c, op);
+  const auto& fields = *part.GetDescriptor();
+  if (const auto* tenant = fields.FindFieldByName("tenant"))
+    out.about.tenant = tenant_or_default(text(part, tenant));
+  out.about.name = text(part, fields.FindFieldByName("name"));
+  const auto* node = fields.FindFieldByName("node");
+  if (node != nullptr && !node->is_repeated() && node->type() == field::TYPE_UINT64)
+    out.about.node = part.GetReflection()->GetUInt64(part, node);
+  return out;
+}
+
+std::optional<command_gist> of_vm_or_disk(const cmd& c) {
+  switch (c.op_case()) {
+    case cmd::kVmCreate:
+      return of_tenant("vm", c.vm_create().spec());
+    case cmd::kVmCheck:
+      return of_tenant("vm", c.vm_check().create().spec());
+    case cmd::kVmAction:
+      return of_tenant("vm", c.vm_action(), static_cast<std::uint32_t>(c.vm_action().action()));
+    case cmd::kVmMove:
+      return of_tenant("vm", c.vm_move(), c.vm_move().to() == 0 && !c.vm_move().anywhere() ? 1 : 0);
+    case cmd::kVmSet:
+      return of_tenant("vm", c.vm_set());
+    case cmd::kVmUndelete: {
+      auto out = of_tenant("vm", c.vm_undelete().which());
+      if (!c.vm_undelete().name().empty()) out.about.name = c.vm_undelete().name();
+      return out;
+    }
+    case cmd::kTrashDelete:
+      return of_tenant("vm", c.trash_delete());
+    case cmd::kSnapshotRestore: {
+      const auto& back = c.snapshot_restore();
+      return command_gist{.about = {"vm", tenant_or_default(back.tenant()), back.vm()},
+                          .detail = back.image()};
+    }
+    case cmd::kDiskCreate:
+      return with_number(of_tenant("disk", c.disk_create()), c.disk_create().bytes());
+    case cmd::kDiskAttach:
+      return with_detail(of_tenant("disk", c.disk_attach()), c.disk_attach().vm());
+    case cmd::kDiskDetach:
+      return of_tenant("disk", c.disk_detach());
+    case cmd::kDiskSet:
+      if (c.disk_set().has_io()) return of_tenant("disk", c.disk_set(), 1);
+      return with_number(of_tenant("disk", c.disk_set()), c.disk_set().bytes());
+    case cmd::kDiskDelete:
+      return of_tenant("disk", c.disk_delete());
+    case cmd::kDiskVerify:
+      return of_tenant("disk", c.disk_verify(), c.disk_verify().abort() ? 1 : 0);
+    case cmd::kDiskRemove: {
+      const auto& id = c.disk_remove().id();
+      return command_gist{.about = {"disk", {}, {}, c.disk_remove().node()},
+                          .made_name = id.size() == uuid_bytes ? uuid_text(id) : std::string{}};
+    }
+    default:
+      return std::nullopt;
+  }
+}
+
+command_gist of_any(const machine::tables& t, const cmd& c) {
+  if (auto gist = of_vm_or_disk(c)) return std::move(*gist);
+  if (auto gist = of_policy(t, c)) return std::move(*gist);
+  switch (c.op_case()) {
+    case cmd::kNodeCordon:
+      return {.about = {"node", {}, {}, c.node_cordon().node()},
+              .n = {0, c.node_cordon().cordon() ? 0U : 1U}};
+    case cmd::kNodeDrain:
+      return {.about = {"node", {}, {}, c.node_drain().node()},
+              .n = {0, c.node_drain().drain() ? 0U : 1U}};
+    case cmd::kImageAdd:
+      return of_image(c.image_add().image(), c.image_add().node());
+    case cmd::kImageDelete:
+      return of_image_named(t, c.image_delete());
+    case cmd::kNetworkSet:
+      return of_network(c.network_set());
+    case cmd::kRuleCreate:
+      return {.about = {"rule", tenant_or_default(c.rule_create().to_tenant()),
+                        c.rule_create().name()}};
+    case cmd::kRuleDelete:
+      return of_rule_named(t, c.rule_delete());
+    case cmd::kQuotaSet:
+      return of_quota(c.quota_set());
+    case cmd::kQuotaDelete:
+      return {.about = {"quota", c.quota_delete(), c.quota_delete()}};
+    case cmd::kClusterSet:
+      return of_settings(c.cluster_set());
+    case cmd::kAccessSet:
+      return of_access(c.access_set());
+    case cmd::kTokenCreate:
+      return of_token(c.token_create());
+    case cmd::kHostClaim:
+      return {.about = {"token", {}, c.host_claim().token()}, .detail = c.host_claim().address()};
+    case cmd::kAuthoritySet:
+      return {.about = {"cluster", {}, {}, c.authority_set().node()}};
+    case cmd::kTaskCancel:
+      return {.about = {"task"}, .made_name = std::to_string(c.task_cancel())};
+    default:
+      return by_its_fields(c);
+  }
+}
+
+}  // namespace
+
+bool leaves_event(const pb::Command& c, bool was_denied) noexcept {
+  switch (c.op_case()) {
+    case cmd::kKvPut:
+    case cmd::kKvCas:
+    case cmd::kKvDelete:
+      return false;
+    case cmd::kVmCheck:  // it changes nothing
+      return was_denied;
+    case cmd::kImageAdd:
+    case cmd::kHostClaim:
+    case cmd::kAuthoritySet:
+      return true;
+    default:
+      const auto* rule = rule_of_command(static_cast<std::uint32_t>(c.op_case()));
+      return rule != nullptr && rule->from != proposer::node;
+  }
+}
+
+command_gist gist_of(const machine::tables& t, const pb::Command& c) {
+  auto out = of_any(t, c);
+  out.n[0] = static_cast<std::uint64_t>(c.has_vm_check() ? cmd::kVmCreate : c.op_case());
+  return out;
+}
+
+void note_deletion(const at_work& w) {
+  const auto gist = gist_of(w.tables, w.tables.scratch);
+  note(w, gist.about, words::make_reason(words::reason::COMMAND, {gist.n[0], gist.n[1]}));
+}
+
+}  // namespace blixard::state

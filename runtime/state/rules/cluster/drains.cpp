@@ -1,0 +1,350 @@
+// See drains.hpp.
+#include "runtime/state/rules/cluster/drains.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/vm_health.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr plan_options only_its_node{.listed_max = 1, .rejected_max = 0};
+
+/// Which of the reasons of what_binds(), as IS_BOUND has them.
+std::uint64_t how_bound(const pb::Vm& vm) {
+  if (vm.spec().placement().node() == vm.node()) return 0;
+  if (vm.has_suspension()) return 3;
+  return can_be_copied(vm) ? 2 : 1;
+}
+
+/// Copies are made only while a VM runs.
+bool lacks_its_disk_on(const pb::Vm& vm, node_id node) {
+  return vm.desired() == pb::DESIRED_STOPPED && can_be_copied(vm) && !is_good_on(vm, node);
+}
+
+bool is_to_be_up(const pb::Vm& vm) {
+  return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
+}
+
+bool has_failed(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_FAILED || vm.health() == pb::HEALTH_UNWELL;
+}
+
+bool had_failed_before(const pb::Node& node, const pb::Vm& vm) {
+  return std::binary_search(node.drained_down().begin(), node.drained_down().end(), vm.id());
+}
+
+/// Nobody waits for these to run well: they did not before.
+void note_failed(const fleet& all, pb::Node& node) {
+  node.clear_drained_down();
+  for (const auto id : node.drained())
+    if (const auto vm = all.vm(vm_id{id}); vm && has_failed(*vm)) node.add_drained_down(id);
+}
+
+/// What has left with a drain that is not taken back yet, and what has not returned yet, stays on
+/// the list.
+void remember_vms(const fleet& all, pb::Node& node) {
+  std::set<vm_id> ids = all.vms_on(node_id{node.id()});
+  if (node.draining() || node.returning() || node.evacuating())
+    for (const auto id : node.drained())
+      if (all.vm(vm_id{id})) ids.emplace(id);
+  node.clear_drained();
+  for (const vm_id id : ids) node.add_drained(id.value());
+  note_failed(all, node);
+}
+
+void call_off_move(const at_work& w, const pb::Vm& vm) {
+  pb::VmMove stay;
+  stay.set_tenant(vm.spec().tenant());
+  stay.set_name(vm.spec().name());
+  pb::Answer unread;
+  move_vm(w, stay, unread);
+}
+
+/// The task ends. VMs that are on their way back stay where they are.
+void end_drain(const at_work& w, pb::Node& node, reason::Code how, const reason& cause = {}) {
+  note_task(w, drain_of(node), how, cause);
+  if (node.returning())
+    for (const auto id : node.drained())
+      if (const auto vm = w.vms_and_nodes.vm(vm_id{id});
+          vm && vm->move_to() != 0 && vm->move().part_of() == node.drain().index())
+        call_off_move(w, *vm);
+  node.clear_drain();
+  node.clear_returning();
+}
+
+/// A drain that has ended: only the VMs that are elsewhere can come back. `back`: they are to.
+void undrain(const at_work& w, pb::Node& node, bool back) {
+  if (node.returning() && back) return;
+  if (node.has_drain()) end_drain(w, node, reason::TASK_CANCELLED);
+  auto& ids = *node.mutable_drained();
+  const auto is_not_away = [&](std::uint64_t drained) {
+    const auto vm = w.vms_and_nodes.vm(vm_id{drained});
+    return !vm || vm->node() == node.id();
+  };
+  ids.erase(std::remove_if(ids.begin(), ids.end(), is_not_away), ids.end());
+  note_failed(w.vms_and_nodes, node);
+  node.set_returning(back && !ids.empty());
+  if (node.returning()) begin_drain(w, node, static_cast<std::uint64_t>(ids.size()));
+}
+
+void follow_drain(const at_work& w, const node_usage& n) {
+  const auto is_on_its_way = [&](std::uint64_t id) {
+    const auto vm = w.vms_and_nodes.vm(vm_id{id});
+    return vm && is_awaited(*n.facts, *vm) && !planted(bug::drain_ends_early);
+  };
+  const bool is_done = is_empty(n) && std::ranges::none_of(n.facts->drained(), is_on_its_way);
+  if (!is_done && n.facts->draining()) return;
+  pb::Node node = *n.facts;
+  if (is_done)
+    end_drain(w, node, reason::TASK_DONE);
+  else if (node.state() == pb::NODE_LEFT)
+    end_drain(w, node, reason::TASK_FAILED, make_reason(reason::NODE_REMOVED, {node.id()}));
+  else
+    end_drain(w, node, reason::TASK_CANCELLED);
+  w.vms_and_nodes.put_node(std::move(node));
+}
+
+/// The node has given the VM up since its return began, and no other one has it yet.
+bool has_given_up(const pb::Node& node, const pb::Vm& vm) {
+  return vm.node() == 0 && !vm.gave_up().empty() && *vm.gave_up().rbegin() == node.id() &&
+         !vm.events().empty() && vm.events().rbegin()->index() > node.drain().index();
+}
+
+reason about_vm(const pb::Vm& vm, const reason& why) {
+  return because(make_reason(reason::WAITS_FOR_VM, {}, {vm.spec().tenant(), vm.spec().name()}),
+                 why);
+}
+
+/// What has become of the VMs that are to return.
+struct returners {
+  std::vector<std::uint64_t> left;  // that are not back and running
+  reason first_stuck;
+  reason given_up;       // about one that ran well before, and does not run on the node
+  bool goes_on = false;  // one of them still can
+};
+
+returners look_at_returners(const fleet& all, const pb::Node& node) {
+  returners out;
+  out.goes_on = node.state() != pb::NODE_READY;  // nobody knows yet what it can take
+  for (const auto id : node.drained()) {
+    const auto vm = all.vm(vm_id{id});
+    if (!vm || vm->desired() == pb::DESIRED_DELETED) continue;
+    const bool is_elsewhere = vm->node() != node.id() && vm->node() != 0;
+    if (!is_elsewhere && !is_awaited(node, *vm)) continue;
+    if (has_given_up(node, *vm)) {
+      if (had_failed_before(node, *vm)) continue;
+      out.given_up = about_vm(*vm, make_reason(reason::HAS_LEFT, {node.id(), 1U}));
+    }
+    out.left.push_back(id);
+    if (out.goes_on) continue;
+    const auto why = is_elsewhere && vm->move_to() == 0
+                         ? why_not_back(all.inventory(), *vm, node_id{node.id()})
+                         : reason{};
+    out.goes_on = why.code() == reason::NOTHING;
+    if (out.first_stuck.code() == reason::NOTHING) out.first_stuck = about_vm(*vm, why);
+  }
+  return out;
+}
+
+/// A return that cannot go on ends: nobody expects a VM to move weeks later, when there is room.
+/// So does one whose node gives a VM up: it would fetch that VM again each time it runs elsewhere.
+void follow_return(const at_work& w, const pb::Node& before) {
+  const auto seen = look_at_returners(w.vms_and_nodes, before);
+  const bool is_wanted = !before.cordoned() && !before.removed();
+  const bool is_harmful = seen.given_up.code() != reason::NOTHING;
+  if (is_wanted && !is_harmful && seen.goes_on && std::ssize(seen.left) == before.drained_size())
+    return;
+  pb::Node node = before;
+  node.mutable_drained()->Assign(seen.left.begin(), seen.left.end());
+  if (seen.left.empty())
+    end_drain(w, node, reason::TASK_DONE);
+  else if (!is_wanted)
+    end_drain(w, node, reason::TASK_CANCELLED);
+  else if (is_harmful)
+    end_drain(w, node, reason::TASK_FAILED, seen.given_up);
+  else if (!seen.goes_on)
+    end_drain(w, node, reason::TASK_FAILED, seen.first_stuck);
+  w.vms_and_nodes.put_node(std::move(node));
+}
+
+}  // namespace
+
+std::uint32_t moves_at_once(const pb::ClusterSettings& settings) noexcept {
+  if (planted(bug::drain_without_bound)) return moves_at_once_max;
+  return settings.has_moves_at_once() ? settings.moves_at_once() : usual_moves_at_once;
+}
+
+std::uint32_t shutdown_drain_seconds(const pb::ClusterSettings& settings) noexcept {
+  return settings.has_shutdown_drain_seconds() ? settings.shutdown_drain_seconds()
+                                               : usual_shutdown_drain_seconds;
+}
+
+way_off way_of_drain(const inventory& in, const pb::Vm& vm) {
+  way_off out;
+  if (!what_binds(vm).empty()) {
+    out.stays = make_reason(reason::IS_BOUND, {how_bound(vm)});
+    return out;
+  }
+  out.plan = plan_of_move(in, vm, only_its_node);
+  const node_id to{out.plan.node()};
+  if (!to)
+    out.stays = make_reason(reason::FITS_NOWHERE);
+  else if (lacks_its_disk_on(vm, to))
+    out.stays = make_reason(reason::NO_ROOM_BY_COPY);
+  else
+    out.to = to;
+  return out;
+}
+
+node_id way_of_evacuation(const inventory& in, const pb::Vm& vm) {
+  const auto& from = *in.find(node_id{vm.node()})->facts;
+  if (vm.spec().on_host_stop() != pb::HOST_STOP_MOVE || !can_ever_move_live(vm, from, in.level))
+    return {};
+  const auto to = way_of_drain(in, vm).to;
+  return to && can_move_live(in, vm, to) ? to : node_id{};
+}
+
+reason why_not_back(const inventory& in, const pb::Vm& vm, node_id home) {
+  const auto cannot = [&](std::uint64_t how) {
+    return make_reason(reason::CANNOT_RETURN, {home.value(), how});
+  };
+  if (!what_binds(vm).empty() || !is_healthy(*in.find(node_id{vm.node()})->facts)) return cannot(1);
+  if (lacks_its_disk_on(vm, home)) return cannot(2);
+  const std::array with_copy{home.value()};
+  plan_options options;
+  if (is_good_on(vm, home)) options.homes = with_copy;
+  return fits(in, as_it_runs_here(vm).spec(), home, options) ? reason{} : cannot(0);
+}
+
+bool is_awaited(const pb::Node& node, const pb::Vm& vm) {
+  if (!is_to_be_up(vm)) return false;
+  if (vm.has_arrival()) return true;
+  if (runs_well(vm) || vm.phase() == pb::PHASE_PAUSED) return false;
+  return !has_failed(vm) || !had_failed_before(node, vm);
+}
+
+reason not_up_yet(const pb::Vm& vm) {
+  return make_reason(reason::HAS_LEFT, {vm.node(), has_failed(vm) ? 1U : 0U});
+}
+
+bool can_evacuate(const machine& m, node_id node) {
+  const auto in = m.inventory();
+  const auto can_leave = [&](const auto& vm) {
+    return vm->move_to() != 0 ? vm->moving().live() : way_of_evacuation(*in, *vm) != node_id{};
+  };
+  // It opens its disks there, and would wait for the copy here.
+  const auto arrives = [&](std::uint64_t id) {
+    const auto vm = m.vm(vm_id{id});
+    return vm && vm->has_arrival() && vm->arrival().moved().from() == node.value();
+  };
+  const auto self = m.node(node);
+  return self && (std::ranges::any_of(m.vms_on(node), can_leave) ||
+                  std::ranges::any_of(self->drained(), arrives));
+}
+
+void drain_node(const at_work& w, const pb::NodeDrain& request, pb::Answer& answer) {
+  auto& all = w.vms_and_nodes;
+  const node_id id{request.node()};
+  const auto old = all.node(id);
+  if (!old || old->state() == pb::NODE_LEFT)
+    return refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");
+  pb::Node next = *old;
+  if (w.level() >= drains_level && request.drain()) {
+    remember_vms(all, next);
+    if (next.returning()) end_drain(w, next, reason::TASK_CANCELLED);
+    if (!next.has_drain()) begin_drain(w, next, seated_on(*all.inventory().find(id)));
+  } else if (w.level() >= drains_level) {
+    undrain(w, next, request.back());
+  }
+  next.set_draining(request.drain());
+  all.put_node(std::move(next));
+  if (!request.drain()) {
+    const std::set<vm_id> here = all.vms_on(id);  // who has not left yet stays
+    for (const vm_id each : here)
+      if (const auto vm = all.vm(each); vm->move_to() != 0) call_off_move(w, *vm);
+  }
+  pb::NodeCordon cordon;
+  cordon.set_node(id.value());
+  cordon.set_cordon(request.drain());
+  cordon_node(w, cordon, answer);
+}
+
+bool has_its_turn(const at_work& w, const pb::Vm& vm, const pb::VmMove& request,
+                  pb::Answer& answer) {
+  const auto no = [&](const char* why) {
+    refuse(answer, errc::conflict, why);
+    return false;
+  };
+  const auto& all = w.vms_and_nodes;
+  const node_id id{request.for_node()};
+  const auto node = all.node(id);
+  if (!node) return no("there is no such node");
+  const bool is_wanted = vm.node() == id.value() ? node->draining() || node->evacuating()
+                                                 : node->returning() && request.to() == id.value();
+  if (!is_wanted || vm.move_to() != 0) return no("that move is not wanted any more");
+  const auto moves = [&](auto each) {
+    const auto other = all.vm(vm_id{each});
+    return other && other->move_to() != 0 && (other->node() == id.value()) != node->returning();
+  };
+  const auto under_way = node->returning() ? std::ranges::count_if(node->drained(), moves)
+                                           : std::ranges::count_if(all.vms_on(id), moves);
+  return std::cmp_less(under_way, moves_at_once(settings_of(w.tables))) ||
+         no("as many VMs move at once as may");
+}
+
+void evacuate(const at_work& w, node_id id, bool on) {
+  auto& all = w.vms_and_nodes;
+  pb::Node node = *all.node(id);
+  if (w.level() < drains_level || node.evacuating() == on) return;
+  if (on) {
+    remember_vms(all, node);
+    if (node.returning()) end_drain(w, node, reason::TASK_CANCELLED);
+    note(w, {"node", {}, {}, id.value()}, make_reason(reason::NODE_EVACUATES));
+  }
+  node.set_evacuating(on);
+  all.put_node(std::move(node));
+  if (on) return;
+  // Their guests shut down now. A cold move whose disks are there ends by that.
+  const std::set<vm_id> here = all.vms_on(id);
+  for (const vm_id each : here)
+    if (const auto vm = all.vm(each); vm->move_to() != 0 && !is_leaving(*vm)) call_off_move(w, *vm);
+}
+
+void keep_drain(const pb::Node* old, pb::Node& now) {
+  const pb::Node& known = old == nullptr ? pb::Node::default_instance() : *old;
+  now.clear_drain();
+  if (known.has_drain()) *now.mutable_drain() = known.drain();
+  *now.mutable_drained() = known.drained();
+  *now.mutable_drained_down() = known.drained_down();
+  now.set_returning(known.returning());
+  now.clear_evacuating();
+}
+
+void follow_drains(const at_work& w) {
+  const auto& drains = w.vms_and_nodes.drains();
+  for (const node_id id : std::vector(drains.begin(), drains.end())) {
+    const node_usage n = *w.vms_and_nodes.inventory().find(id);
+    if (n.facts->returning())
+      follow_return(w, *n.facts);
+    else
+      follow_drain(w, n);
+  }
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,258 @@
+// See enrollment.hpp.
+#include "runtime/state/rules/cluster/enrollment.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/units.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t address_max_bytes = 64;
+constexpr std::size_t pem_max_bytes = 1024;
+constexpr std::size_t number_digits = 10;
+constexpr const char* invite_again = "an admin can: node invite";
+
+token_table& tokens_of(const at_work& w) { return std::get<token_table>(w.tables.all); }
+
+template <class Test>  // bool(const pb::Token&)
+std::vector<std::string> invitations(const token_table::tree& tokens, const Test& is_meant) {
+  std::vector<std::string> out;
+  tokens.for_each([&](const token_table::item& i) {
+    if (i.message->name().empty() && is_meant(*i.message)) out.push_back(i.message->id());
+  });
+  return out;
+}
+
+template <class Test>
+void erase_invitations(const at_work& w, const Test& is_meant) {
+  for (const auto& id : invitations(tokens_of(w).items(), is_meant)) tokens_of(w).erase(id);
+}
+
+bool is_over(const pb::Token& claimed, std::int64_t now_ms) {
+  return now_ms - claimed.used_ms() > claim_lasts_ms;
+}
+
+void note_key(const at_work& w, node_id id, const std::string& key) {
+  const auto old = w.vms_and_nodes.node(id);
+  if (!old || old->key() == key) return;
+  pb::Node now = *old;
+  now.set_key(key);
+  w.vms_and_nodes.put_node(std::move(now));
+}
+
+// ---------------------------------------------------------------- claims
+
+std::optional<error> why_not_there(const inventory& in, const pb::Token& invitation,
+                                   const pb::HostClaim& claim) {
+  const auto data_of = std::to_string(claim.data_of());
+  if (claim.data_of() != 0 && claim.data_of() != invitation.host())
+    return make_error(
+        errc::invalid_state,
+        "this host has the data of node " + data_of + ", and the invitation is not for that node",
+        "an admin can: node invite --id " + data_of);
+  std::optional<error> why;
+  in.nodes.for_each([&](const node_usage& n) {
+    if (n.id.value() == invitation.host() || !is_member(*n.facts) || claim.address().empty() ||
+        n.facts->address() != claim.address())
+      return;
+    why = make_error(
+        errc::conflict, claim.address() + " is the address of node " + to_string(n.id),
+        "if this host takes its place, an admin can: node invite --id " + to_string(n.id));
+  });
+  return why;
+}
+
+std::optional<error> why_not(const inventory& in, const token_table::tree& tokens,
+                             const pb::HostClaim& claim, std::int64_t now_ms) {
+  if (claim.key().size() != sha256::bytes || claim.address().size() > address_max_bytes)
+    return make_error(errc::invalid_argument, "a claim needs the hash of a key, and an address");
+  const auto* found = tokens.find(std::string_view{claim.token()});
+  if (found == nullptr || !found->message->name().empty())
+    return make_error(errc::unauthenticated, "there is no invitation " + quote(claim.token()),
+                      invite_again);
+  const auto& invitation = *found->message;
+  if (invitation.key().empty()) {
+    if (now_ms >= invitation.ends_ms() && !planted(rights_bug::word_never_ends))
+      return make_error(errc::unauthenticated,
+                        "this invitation expired at " + format_utc(invitation.ends_ms()),
+                        invite_again);
+  } else if ((invitation.key() != claim.key() && !planted(rights_bug::word_used_twice)) ||
+             is_over(invitation, now_ms)) {
+    return make_error(errc::conflict,
+                      "this invitation was used at " + format_utc(invitation.used_ms()) +
+                          " by the host at " + invitation.used_from() + ", as node " +
+                          std::to_string(invitation.host()),
+                      std::string{"each host needs its own; "} + invite_again);
+  }
+  return why_not_there(in, invitation, claim);
+}
+
+pb::ClusterSettings cluster_settings(const at_work& w) {
+  constexpr const char* name = "cluster";
+  const auto* old = std::get<settings_table>(w.tables.all).find(name);
+  pb::ClusterSettings out = old == nullptr ? pb::ClusterSettings{} : *old;
+  out.set_name(name);
+  return out;
+}
+
+/// Beyond all that were ever used, and none that an invitation is for. 0: there is none.
+std::uint64_t unused_id(const at_work& w) {
+  auto highest = planted(rights_bug::id_given_again) ? 0 : cluster_settings(w).highest_host();
+  w.vms_and_nodes.inventory().nodes.for_each(
+      [&](const node_usage& n) { highest = std::max(highest, n.id.value()); });
+  std::vector<std::uint64_t> promised;
+  tokens_of(w).items().for_each([&](const token_table::item& i) {
+    if (i.message->host() > highest) promised.push_back(i.message->host());
+  });
+  std::ranges::sort(promised);
+  auto id = highest + 1;
+  for (const auto one : promised)
+    if (one == id) ++id;
+  return id;
+}
+
+void claim_id(const at_work& w, const pb::HostClaim& claim, pb::Answer& answer) {
+  if (auto why = why_not(w.vms_and_nodes.inventory(), tokens_of(w).items(), claim, w.time_ms))
+    return refuse(answer, why->code, std::move(why->message), std::move(why->hint));
+  pb::Token invitation = *tokens_of(w).find(claim.token());
+  if (invitation.key().empty()) {
+    const auto id = invitation.host() != 0 ? invitation.host() : unused_id(w);
+    if (id == 0)
+      return refuse(answer, errc::invalid_state, "the highest id that there is has been used",
+                    "an admin can name a free one: node invite --id N");
+    erase_invitations(w, [&](const pb::Token& t) { return t.host() == id && !t.key().empty(); });
+    invitation.set_host(id);
+    invitation.set_key(claim.key());
+    invitation.set_used_ms(w.time_ms);
+    invitation.set_used_from(claim.address());
+    tokens_of(w).put(invitation);
+    auto all = cluster_settings(w);
+    all.set_highest_host(std::max(all.highest_host(), id));
+    std::get<settings_table>(w.tables.all).put(std::move(all));
+    if (const auto node = w.vms_and_nodes.node(node_id{id}); node && is_member(*node))
+      note_key(w, node_id{id}, claim.key());
+  }
+  if (planted(rights_bug::claim_gives_new_id) && invitation.used_ms() != w.time_ms)
+    invitation.set_host(unused_id(w));
+  invitation.clear_hash();
+  *answer.mutable_tokens()->add_items() = std::move(invitation);
+}
+
+// ---------------------------------------------------------------- authorities
+
+std::vector<pb::Authority> rows_of(const authority_table& table) {
+  std::vector<pb::Authority> out;
+  table.items().for_each([&](const authority_table::item& i) { out.push_back(*i.message); });
+  return out;
+}
+
+bool may_be_set(const at_work& w, const pb::AuthoritySet& wanted, pb::Answer& answer) {
+  const auto& all = std::get<authority_table>(w.tables.all).items();
+  const auto& next = wanted.authority();
+  const auto is_pem = [](const auto& text) {
+    return !text.empty() && text.size() <= pem_max_bytes;
+  };
+  const auto node = w.vms_and_nodes.node(node_id{wanted.node()});
+  const bool notes_key = all.empty() || !wanted.key().empty();
+  if (!is_pem(next.certificate()) || !is_pem(next.key()))
+    refuse(answer, errc::invalid_argument, "an authority needs a certificate and a key");
+  else if (next.name() != next_authority(all))
+    refuse(answer, errc::conflict, "the cluster has got another authority meanwhile",
+           "run the command again");
+  else if (notes_key && (wanted.key().size() != sha256::bytes || !node || !is_member(*node)))
+    refuse(answer, errc::invalid_argument, "this authority needs a member and the hash of its key");
+  else
+    return true;
+  return false;
+}
+
+/// Each is signed by the one before it, so only the newest needs its key.
+void set_authority(const at_work& w, const pb::AuthoritySet& wanted, pb::Answer& answer) {
+  if (!may_be_set(w, wanted, answer)) return;
+  auto& table = std::get<authority_table>(w.tables.all);
+  auto former = rows_of(table);
+  if (former.size() == authorities_max) table.erase(former.front().name());
+  if (!former.empty()) {
+    former.back().clear_key();
+    table.put(former.back());
+  }
+  pb::Authority next;
+  next.set_name(wanted.authority().name());
+  next.set_certificate(wanted.authority().certificate());
+  next.set_key(wanted.authority().key());
+  next.set_created_ms(w.time_ms);
+  table.put(std::move(next));
+  if (!wanted.key().empty()) {
+    erase_invitations(
+        w, [&](const pb::Token& t) { return t.host() == wanted.node() && !t.key().empty(); });
+    note_key(w, node_id{wanted.node()}, wanted.key());
+  }
+  auto& names = std::get<access_table>(w.tables.all);
+  if (former.empty() && wanted.locks() && names.find(anybody) == nullptr) {
+    pb::Access nothing;
+    nothing.set_name(std::string{anybody});
+    names.put(std::move(nothing));
+  }
+  answer.mutable_done();
+}
+
+}  // namespace
+
+std::optional<error> why_not_claimed(const rights_view& known, const pb::HostClaim& claim,
+                                     std::int64_t now_ms) {
+  return why_not(*known.nodes, known.tokens, claim, now_ms);
+}
+
+std::vector<std::string> ended_claims(const rights_view& known, std::int64_t now_ms) {
+  return invitations(known.tokens,
+                     [&](const pb::Token& t) { return !t.key().empty() && is_over(t, now_ms); });
+}
+
+std::string next_authority(const authority_table::tree& all) {
+  std::uint64_t last = 0;
+  all.for_each([&](const authority_table::item& i) {
+    last = std::strtoull(i.message->name().c_str(), nullptr, 10);
+  });
+  const auto digits = std::to_string(last + 1);
+  return std::string(number_digits - std::min(number_digits, digits.size()), '0') + digits;
+}
+
+void follow_members(const at_work& w, const pb::ConfChange& change) {
+  for (const auto& c : change.changes()) {
+    const auto is_its = [&](const pb::Token& t) { return c.node() != 0 && t.host() == c.node(); };
+    if (c.op() == pb::CONF_REMOVE) erase_invitations(w, is_its);
+    for (const auto& id : invitations(tokens_of(w).items(), is_its))
+      if (const auto& key = tokens_of(w).find(id)->key(); !key.empty())
+        note_key(w, node_id{c.node()}, key);
+  }
+}
+
+void forget_hosts(const at_work& w) {
+  erase_invitations(w, [](const pb::Token&) { return true; });
+  auto& table = std::get<authority_table>(w.tables.all);
+  for (const auto& one : rows_of(table)) table.erase(one.name());
+  std::vector<node_id> all;
+  w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) { all.push_back(n.id); });
+  for (const node_id id : all) note_key(w, id, {});
+}
+
+const noun& host_noun() {
+  using c = pb::Command;
+  static const noun hosts{
+      .commands = {{c::kHostClaimFieldNumber, rights_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::host_claim, claim_id>},
+                   {c::kAuthoritySetFieldNumber, rights_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::authority_set, set_authority>}}};
+  return hosts;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,256 @@
+// See event_record.hpp. Events are written in their wire form, straight into the table's open page:
+// as messages they would cost a small command a tenth more.
+#include "runtime/state/rules/cluster/event_record.hpp"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstring>
+#include <string_view>
+#include <utility>
+
+#include "runtime/describe/events.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t event_name_max_bytes = 128;
+constexpr std::size_t event_why_max_bytes = 2048;
+
+/// A few fields on the stack. Numbers of fields are below 16; texts are cut to a name's length.
+class few_fields {
+ public:
+  void number(int field, std::uint64_t value) noexcept {
+    if (value != 0) each_number(field, value);
+  }
+  void each_number(int field, std::uint64_t value) noexcept { tagged(field << 3, value); }
+  void text(int field, std::string_view utf8) noexcept {
+    auto size = std::min(utf8.size(), event_name_max_bytes);
+    while (size < utf8.size() && size > 0 && (utf8[size] & 0xC0) == 0x80) --size;
+    if (size != 0) part(field, std::string_view{utf8.data(), size});
+  }
+  void part(int field, std::string_view encoded) noexcept {
+    begin_part(field, encoded.size());
+    std::memcpy(bytes_.data() + size_, encoded.data(), encoded.size());
+    size_ += encoded.size();
+  }
+  void part(int field, const reason& why) {
+    const auto size = why.ByteSizeLong();
+    if (size > event_why_max_bytes) return part(field, make_reason(why.code()));
+    begin_part(field, size);
+    why.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(bytes_.data() + size_));
+    size_ += size;
+  }
+  void begin_part(int field, std::size_t size) noexcept { tagged(field << 3 | 2, size); }
+  [[nodiscard]] std::string_view encoded() const noexcept { return {bytes_.data(), size_}; }
+  /// Back to so many bytes.
+  void keep(std::size_t size) noexcept { size_ = size; }
+
+ private:
+  void tagged(int tag, std::uint64_t value) noexcept {
+    auto at = size_;
+    bytes_[at++] = static_cast<char>(tag);
+    for (; value >= 0x80; value >>= 7U) bytes_[at++] = static_cast<char>(value | 0x80);
+    bytes_[at++] = static_cast<char>(value);
+    size_ = at;
+  }
+
+  // An event: its reason, three names of `who`, three of its subject, and numbers.
+  std::array<char, event_why_max_bytes + 8 * event_name_max_bytes> bytes_;
+  std::size_t size_ = 0;
+};
+
+/// How many at the end of its history that entry has brought.
+int events_at(const pb::Vm* vm, log_index index) noexcept {
+  if (vm == nullptr) return 0;
+  int count = 0;
+  for (int i = vm->events_size(); i > 0 && vm->events(i - 1).index() == index.value(); --i) ++count;
+  return count;
+}
+
+bool is_gone(const pb::Node* node) noexcept {
+  return node == nullptr || node->removed() || node->state() == pb::NODE_LEFT;
+}
+
+class recorder {
+ public:
+  explicit recorder(machine::tables& t)
+      : t_(t), replaced_(t.vms_and_nodes.replaced()), table_(std::get<event_table>(t.all)) {}
+
+  void record(std::uint32_t error) {
+    const bool was_denied = error == static_cast<std::uint32_t>(errc::permission_denied);
+    if (t_.is_judged && leaves_event(t_.scratch, was_denied)) add_command(error);
+    for (const auto& event : t_.noted)
+      if (event.noun() == words::the_cluster) add(event);
+    for (const auto& node : replaced_.nodes) add_node(node.before.get(), *node.after);
+    // Of thousands of VMs each has its history, but what rules have said is nowhere else.
+    room_ -= std::min(t_.noted.size(), room_ / 2);
+    for (const auto& vm : replaced_.vms) add_vm(vm.before.get(), vm.after.get());
+    room_ = events_of_an_entry_max - 1;
+    for (const auto& event : t_.noted)
+      if (event.noun() != words::the_cluster) add(event);
+    room_ = events_of_an_entry_max;
+    if (more_ != 0) add({""}, make_reason(reason::MORE_EVENTS, {more_}));
+    if (count_ != 0) table_.end_entry(t_.applied, t_.time_ms, count_);
+  }
+
+ private:
+  /// The same for all events of the entry. `who` comes last.
+  void write_head() {
+    event_.keep(0);
+    event_.number(pb::Event::kIndexFieldNumber, t_.applied.value());
+    event_.number(pb::Event::kTimeMsFieldNumber, static_cast<std::uint64_t>(t_.time_ms));
+    nameless_bytes_ = event_.encoded().size();
+    few_fields who;
+    who.text(pb::Who::kNameFieldNumber, t_.who.name());
+    who.number(pb::Who::kNodeFieldNumber, t_.who.node());
+    who.text(pb::Who::kFromFieldNumber, t_.who.from());
+    who.text(pb::Who::kTokenFieldNumber, t_.who.token());
+    if (!who.encoded().empty()) event_.part(pb::Event::kWhoFieldNumber, who.encoded());
+    head_bytes_ = event_.encoded().size();
+  }
+
+  /// Of what a command brings about where its client has no role, such as another tenant's VM that
+  /// has to leave a full trash. That is the cluster's doing, and everybody sees his own events.
+  void add_outcome(const event_about& what, const reason& why, std::uint32_t error = 0,
+                   std::uint32_t times = 0) {
+    const bool is_asked_for = !t_.is_judged || t_.scratch.has_event_note() ||
+                              why.code() == reason::COMMAND ||
+                              t_.of_asker.sees(what.tenant.empty() ? everywhere : what.tenant);
+    add(what, why, error, times, is_asked_for);
+  }
+
+  /// `why`: a reason, or an encoded one.
+  template <class Why>
+  void add(const event_about& what, const Why& why, std::uint32_t error = 0,
+           std::uint32_t times = 0, bool has_who = true) {
+    if (count_ >= room_) {
+      ++more_;
+      return;
+    }
+    ++count_;
+    if (head_bytes_ == 0) write_head();
+    event_.keep(has_who ? head_bytes_ : nameless_bytes_);
+    if (!has_who) head_bytes_ = 0;  // what follows overwrites it
+    event_.text(pb::Event::kNounFieldNumber, what.noun);
+    event_.text(pb::Event::kTenantFieldNumber, what.tenant);
+    event_.text(pb::Event::kNameFieldNumber, what.name);
+    event_.number(pb::Event::kNodeFieldNumber, what.node);
+    event_.number(pb::Event::kErrorFieldNumber, error);
+    event_.part(pb::Event::kWhyFieldNumber, why);
+    event_.number(pb::Event::kTimesFieldNumber, times);
+    few_fields item;
+    item.begin_part(pb::EventItems::kItemsFieldNumber, event_.encoded().size());
+    table_.open_bytes().append(item.encoded()).append(event_.encoded());
+  }
+
+  void add(const pb::Event& e) {
+    add_outcome({e.noun(), e.tenant(), e.name(), e.node()}, e.why(), e.error());
+  }
+
+  [[nodiscard]] bool is_told_by_another(const command_gist& gist) const {
+    const auto& about = gist.about;
+    const auto is_its_vm = [&](const replacement<vm_ptr>& vm) {
+      return vm.after && vm.after->spec().name() == about.name &&
+             vm.after->spec().tenant() == about.tenant;
+    };
+    const auto is_about_it = [&](const pb::Event& e) {
+      return e.why().code() == reason::COMMAND ||
+             (e.noun() == about.noun && e.name() == gist.name());
+    };
+    return (about.noun == words::a_vm && std::ranges::any_of(replaced_.vms, is_its_vm)) ||
+           std::ranges::any_of(t_.noted, is_about_it);
+  }
+
+  void add_command(std::uint32_t error) {
+    const auto gist = gist_of(t_, t_.scratch);
+    if (error == 0 && is_told_by_another(gist)) return;
+    few_fields why;
+    why.number(reason::kCodeFieldNumber, reason::COMMAND);
+    for (std::size_t i = 0; i < gist.numbers; ++i)
+      why.each_number(reason::kNFieldNumber, gist.n[i]);
+    why.text(reason::kNamesFieldNumber, gist.detail);
+    if (error == static_cast<std::uint32_t>(errc::permission_denied) &&
+        t_.lacked.takes != pb::ROLE_NONE) {
+      few_fields lack;
+      lack.number(reason::kCodeFieldNumber, reason::LACKS_ROLE);
+      lack.each_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.lacked.has));
+      lack.each_number(reason::kNFieldNumber, static_cast<std::uint64_t>(t_.lacked.takes));
+      lack.text(reason::kNamesFieldNumber, t_.lacked.tenant);
+      why.part(reason::kBecauseFieldNumber, lack.encoded());
+    }
+    add({gist.about.noun, gist.about.tenant, gist.name(), gist.about.node}, why.encoded(), error);
+  }
+
+  void add_node(const pb::Node* before, const pb::Node& now) {
+    const auto tell = [&](const reason& why) { add_outcome({"node", {}, {}, now.id()}, why); };
+    const auto with = [](reason::Code code, const std::string& text) {
+      return make_reason(code, {}, {text});
+    };
+    const auto& was = before != nullptr ? *before : pb::Node::default_instance();
+    const auto became = [&](pb::NodeState s) { return now.state() == s && was.state() != s; };
+    if (is_gone(before) && !is_gone(&now))
+      tell(with(reason::NODE_WAS_ADDED, now.address()));
+    else if (now.address() != was.address())
+      tell(with(reason::NODE_HAS_ADDRESS, now.address()));
+    if (now.incarnation() > was.incarnation())
+      tell(with(is_healthy(was) ? reason::NODE_RESTARTED : reason::NODE_CAME_UP, now.version()));
+    if (now.disk_full() && (!was.disk_full() || was.read_only() != now.read_only()))
+      tell(make_reason(reason::NODE_RAN_FULL, {now.read_only() ? 1U : 0U}));
+    if (was.disk_full() && !now.disk_full()) tell(make_reason(reason::NODE_HAS_SPACE));
+    if (became(pb::NODE_DOWN)) tell(make_reason(reason::NODE_WENT_DOWN));
+    if (now.removed() && !was.removed()) tell(make_reason(reason::NODE_IS_TO_LEAVE));
+    if (became(pb::NODE_LEFT)) tell(make_reason(reason::NODE_HAS_LEFT));
+  }
+
+  void add_vm(const pb::Vm* before, const pb::Vm* now) {
+    const auto& vm = now != nullptr ? *now : *before;
+    const auto node = vm.node() != 0 || before == nullptr ? vm.node() : before->node();
+    const event_about about{"vm", vm.spec().tenant(), vm.spec().name(), node};
+    if (now == nullptr) return add_outcome(about, make_reason(reason::VM_IS_GONE));
+    const int fresh = events_at(now, t_.applied) - events_at(before, t_.applied);
+    for (int i = vm.events_size() - fresh; i < vm.events_size(); ++i) {
+      const auto& event = vm.events(i);
+      // What a node sees again and again: the 1st, 2nd, 4th, 8th time.
+      if (event.has_why() && (event.times() == 0 || std::has_single_bit(event.times())))
+        add_outcome(about, event.why(), 0, event.times());
+    }
+  }
+
+  machine::tables& t_;
+  const replacements& replaced_;
+  event_table& table_;
+  few_fields event_;
+  std::size_t head_bytes_ = 0;      // 0: it has yet to be written
+  std::size_t nameless_bytes_ = 0;  // of the head before its `who`
+  std::size_t count_ = 0;
+  std::size_t room_ = events_of_an_entry_max - 1;
+  std::uint64_t more_ = 0;
+};
+
+}  // namespace
+
+void write_events(machine::tables& t, std::uint32_t error) {
+  if (t.level() >= events_level) recorder{t}.record(error);
+}
+
+void begin_change(machine::tables& t, const pb::ConfChange& change) {
+  constexpr std::int64_t time_max_ms = std::int64_t{1} << 53U;
+  if (t.level() < events_level) return;
+  pb::NodeAddress context;
+  if (!context.ParseFromString(change.context())) context.Clear();
+  t.who = context.who();
+  t.time_ms = context.time_ms() > 0 ? std::min(context.time_ms(), time_max_ms)
+                                    : std::get<event_table>(t.all).last_ms();
+  if (!change.context().empty()) return;
+  for (const auto& one : change.changes())
+    if (one.op() == pb::CONF_VOTER || one.op() == pb::CONF_LEARNER)
+      note(
+          at_work{t}, {"node", {}, {}, one.node()},
+          make_reason(one.op() == pb::CONF_VOTER ? reason::NODE_GOT_VOTE : reason::NODE_LOST_VOTE));
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,241 @@
+// What rules and nodes add to the stream of events, and the lists of it. See events.hpp.
+#include "runtime/state/rules/cluster/events.hpp"
+
+#include <google/protobuf/io/coded_stream.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/text/suggest.hpp"
+#include "runtime/describe/events.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+void take_note(const at_work& w, const pb::Event& told, pb::Answer& answer) {
+  note(w, {told.noun(), told.tenant(), told.name(), told.node()}, told.why());
+  w.tables.noted.back().set_error(told.error());
+  answer.mutable_done();
+}
+
+/// The encoded events of a page.
+std::vector<std::string_view> events_in(const pb::EventPage& page) {
+  const std::string_view bytes = page.events();
+  google::protobuf::io::CodedInputStream in{reinterpret_cast<const std::uint8_t*>(bytes.data()),
+                                            static_cast<int>(bytes.size())};
+  std::vector<std::string_view> out;
+  for (int size = 0; in.ReadTag() != 0 && in.ReadVarintSizeAsInt(&size);) {
+    const auto at = static_cast<std::size_t>(in.CurrentPosition());
+    if (!in.Skip(size)) break;
+    out.push_back(bytes.substr(at, static_cast<std::size_t>(size)));
+  }
+  return out;
+}
+
+bool is_of_kind(const std::string& kind, const std::string& wanted) {
+  return kind.starts_with(wanted) && (kind.size() == wanted.size() || kind[wanted.size()] == '.');
+}
+
+/// From behind `after` on. Without it, first back from the end to where the newest ones begin.
+class event_listing final : public pieces {
+ public:
+  event_listing(const machine::tables& t, const pb::Query& query, rights asker)
+      : pieces(pb::Answer::kEventsFieldNumber, items_of(query.event_list().limit())),
+        all_(std::get<event_table>(t.all).frozen()),
+        q_(query.event_list()),
+        asker_name_(query.who().name()),
+        asker_(std::move(asker)),
+        names_(names_of(t.vms_and_nodes.inventory())),
+        next_(std::max(t.applied.value(), q_.after())),
+        to_find_(q_.has_after() ? 0 : items_of(q_.limit())) {
+    all_.full.for_each_from(q_.after(), [&](const event_table::item& i) {
+      pages_.push_back(i.page.get());
+      return true;
+    });
+    pages_.push_back(&all_.open);
+    if (!q_.has_after()) {
+      turn_to(pages_.size() - 1);
+      first_ = {page_, at_ = events_.size()};
+      return;
+    }
+    if (pages_.front()->before() > q_.after()) kept_from_ = pages_.front()->before() + 1;
+    turn_to(0);
+    const auto is_before = [&](std::string_view e) { return read(e).index() <= q_.after(); };
+    at_ = static_cast<std::size_t>(std::ranges::partition_point(events_, is_before) -
+                                   events_.begin());
+  }
+
+  bool go_on() override {
+    for (begin_step(); may_look();) {
+      if (to_find_ != 0) {
+        step_back();
+      } else if (!step_forward()) {
+        if (is_truncated_) out().add_varint(pb::EventItems::kTruncatedFieldNumber, 1);
+        out().add_varint(pb::EventItems::kNextFieldNumber, next_);
+        if (kept_from_ != 0) out().add_varint(pb::EventItems::kKeptFromFieldNumber, kept_from_);
+        return false;
+      }
+    }
+    return true;
+  }
+
+ private:
+  void turn_to(std::size_t page) {
+    page_ = page;
+    events_ = events_in(*pages_[page]);
+  }
+  const pb::Event& read(std::string_view encoded) {
+    if (!event_.ParseFromArray(encoded.data(), static_cast<int>(encoded.size()))) event_.Clear();
+    return event_;
+  }
+
+  void step_back() {
+    if (at_ != 0) {
+      if (!is_wanted(read(events_[--at_]))) return;
+      first_ = {page_, at_};
+      --to_find_;
+    } else if (page_ != 0) {
+      turn_to(page_ - 1);
+      at_ = events_.size();
+    } else {
+      const bool may_be_more = pages_.front()->before() != 0 && event_.time_ms() >= q_.since_ms();
+      if (may_be_more) kept_from_ = pages_.front()->before() + 1;
+      to_find_ = 0;
+      turn_to(first_.first);
+      at_ = first_.second;
+    }
+  }
+
+  /// False: the answer is whole.
+  bool step_forward() {
+    if (at_ == events_.size()) {
+      if (page_ + 1 == pages_.size()) return false;
+      turn_to(page_ + 1);
+      at_ = 0;
+      return true;
+    }
+    if (!is_wanted(read(events_[at_++]))) return true;
+    const bool may_end = event_.index() != last_ || planted(rights_bug::page_ends_in_entry);
+    if (may_end && !has_room(0)) {
+      is_truncated_ = true;
+      next_ = last_;
+      return false;
+    }
+    last_ = event_.index();
+    show();
+    return true;
+  }
+
+  [[nodiscard]] bool is_own(const pb::Event& e) const {
+    return !asker_name_.empty() && e.who().name() == asker_name_;
+  }
+  [[nodiscard]] pb::Role role_for(const pb::Event& e) const {
+    return asker_.in(e.tenant().empty() ? everywhere : std::string_view{e.tenant()});
+  }
+
+  [[nodiscard]] bool is_wanted(const pb::Event& e) const {
+    if (e.time_ms() < q_.since_ms() || (q_.failed() && e.error() == 0)) return false;
+    if (!q_.by().empty() && (!e.has_who() || name_of(e.who()) != q_.by())) return false;
+    // Anybody's may be among those that were left out: no filter hides that.
+    if (e.why().code() == reason::MORE_EVENTS) return true;
+    const auto fits = [](const std::string& wanted, const std::string& is) {
+      return wanted.empty() || wanted == is;
+    };
+    const auto code = e.why().code();
+    const bool has_left_it =
+        (code == reason::MOVED || code == reason::MOVED_LIVE || code == reason::MOVED_WITHOUT) &&
+        words::number_of(e.why(), 0) == q_.node();
+    if (!fits(q_.noun(), e.noun()) || !fits(q_.tenant(), e.tenant()) ||
+        !fits(q_.name(), e.name()) || (q_.node() != 0 && e.node() != q_.node() && !has_left_it))
+      return false;
+    if (!is_own(e) && role_for(e) == pb::ROLE_NONE) return false;
+    if (q_.kinds().empty()) return true;
+    const auto kind = words::kind_of(e);
+    return std::ranges::any_of(q_.kinds(), [&](const auto& one) { return is_of_kind(kind, one); });
+  }
+
+  /// From where and with which token others have asked is for admins.
+  void show() {
+    if (event_.has_who() && !is_own(event_) && role_for(event_) != pb::ROLE_ADMIN) {
+      event_.mutable_who()->clear_from();
+      event_.mutable_who()->clear_token();
+      if (role_for(event_) == pb::ROLE_NONE) event_.clear_who();
+    }
+    words::put_words(event_, names_);
+    const auto size = event_.ByteSizeLong();
+    event_.SerializeWithCachedSizesToArray(add_item(size));
+  }
+
+  const event_table::copy all_;
+  const pb::EventList q_;
+  const std::string asker_name_;
+  const rights asker_;
+  const words::namer names_;
+  std::uint64_t next_;
+  std::size_t to_find_;                        // on the way back
+  std::pair<std::size_t, std::size_t> first_;  // page and place of the oldest that was found
+  std::vector<const pb::EventPage*> pages_;
+  std::size_t page_ = 0;
+  std::vector<std::string_view> events_;  // of that page
+  std::size_t at_ = 0;
+  pb::Event event_;         // that was read last
+  std::uint64_t last_ = 0;  // index of the last one in the answer
+  std::uint64_t kept_from_ = 0;
+  bool is_truncated_ = false;
+};
+
+/// A mistyped kind would match nothing, as if nothing of that kind had happened.
+void needs_to_list_events(const machine::tables& t, const pb::Query& q, judge& j) {
+  static const auto known = words::known_kinds();
+  needs::any_role(t, q, j);
+  for (const auto& kind : q.event_list().kinds()) {
+    if (std::ranges::binary_search(known, kind)) continue;
+    const auto typed = bounded(kind, limits::name_max_bytes);
+    const auto near = did_you_mean(typed, known);
+    return j.refuse(
+        make_error(errc::invalid_argument, "no event is of the kind " + quote(typed),
+                   near.empty() ? "`event list --wide` shows the kind of each event" : near));
+  }
+}
+
+std::unique_ptr<listing> list_events(const machine::tables& t, const pb::Query& query,
+                                     const list_options& options) {
+  return std::make_unique<event_listing>(t, query, options.of_asker);
+}
+
+}  // namespace
+
+void note(const at_work& w, const event_about& what, words::reason why) {
+  if (w.level() < events_level) return;
+  for (auto* part = &why; part != nullptr;
+       part = part->has_because() ? part->mutable_because() : nullptr)
+    part->set_said(bounded(part->said(), limits::vm_event_max_bytes));
+  auto& event = w.tables.noted.emplace_back();
+  event.set_noun(std::string{what.noun});
+  event.set_tenant(std::string{what.tenant});
+  event.set_name(std::string{what.name});
+  event.set_node(what.node);
+  *event.mutable_why() = std::move(why);
+}
+
+const noun& event_noun() {
+  using c = pb::Command;
+  static const noun events{
+      .commands = {{c::kEventNoteFieldNumber, events_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::event_note, take_note>}},
+      .queries = {{.field = pb::Query::kEventListFieldNumber,
+                   .needs = needs_to_list_events,
+                   .list = list_events}}};
+  return events;
+}
+
+}  // namespace blixard::state

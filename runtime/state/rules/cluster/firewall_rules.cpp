@@ -1,0 +1,261 @@
+// Rules between VMs: commands, lists, and why one does not reach another. See firewall_rules.hpp.
+#include "runtime/state/rules/cluster/firewall_rules.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t rules_max = 1000;
+constexpr int parts_max = 16;  // labels, and ranges of ports
+// pb::Rule.protocol
+constexpr std::string_view any = "any";
+constexpr std::string_view tcp = "tcp";
+constexpr std::string_view udp = "udp";
+constexpr std::array protocols{any, tcp, udp, std::string_view{"icmp"}};
+
+const rule_table& rules_in(const machine::tables& t) { return std::get<rule_table>(t.all); }
+
+std::string rule_label(std::string_view name) { return "rule " + quote(name); }
+
+bool has_labels(const google::protobuf::RepeatedPtrField<pb::LabelMatch>& wanted,
+                const pb::Vm& vm) {
+  return std::ranges::all_of(wanted, [&](const pb::LabelMatch& w) {
+    return std::ranges::any_of(vm.spec().labels(), [&](const pb::Label& l) {
+      return l.key() == w.key() && l.value() == w.value();
+    });
+  });
+}
+
+bool is_valid_rule(const at_work& w, const pb::Rule& r, pb::Answer& answer) {
+  const auto no = [&](std::string message, std::string hint = {}) {
+    refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
+    return false;
+  };
+  for (const auto* name : {&r.name(), &r.to_tenant(), &r.from_tenant()})
+    if (!is_dns_label(*name)) return no(quote(*name) + name_rule);
+  auto network = bridge_itself(r.network());
+  if (!network) network = network_of(w.tables, r.network());
+  if (!network || !as_seen(w.tables.of_asker, *network))
+    return no("there is no network " + quote(r.network()), "see `network list`");
+  if (!network->bridge().empty())
+    return no("network " + quote(r.network()) +
+                  w.worded(" is a bridge to your LAN, where rules do not apply",
+                           " is a LAN of yours, on which no rules hold"),
+              w.worded("rules apply to networks whose addresses the cluster assigns",
+                       "they are for networks with addresses of the cluster's"));
+  if (r.to_size() > parts_max || r.from_size() > parts_max || r.ports_size() > parts_max)
+    return no("a rule has at most " + std::to_string(parts_max) + " labels, and as many ports");
+  if (!r.from_addresses().empty() && !parse_subnet(r.from_addresses()))
+    return no(quote(r.from_addresses()) + " is no range of addresses", "such as 192.168.0.0/16");
+  if (!r.from_addresses().empty() && !r.from().empty())
+    return no("a rule is about VMs or about addresses, not both");
+  if (std::ranges::find(protocols, r.protocol()) == protocols.end())
+    return no("protocol " + quote(r.protocol()) + " is none of tcp, udp, icmp and any");
+  if (!r.ports().empty() && r.protocol() != tcp && r.protocol() != udp)
+    return no("only tcp and udp have ports");
+  for (const auto& p : r.ports())
+    if (p.first() == 0 || p.last() > 65535 || p.last() < p.first())
+      return no(w.worded("ports are 1 to 65535, and a range begins with the lower one",
+                         "ports are 1 to 65535, and go up"));
+  return true;
+}
+
+void create_rule(const at_work& w, const pb::Rule& wanted, pb::Answer& answer) {
+  pb::Rule rule = wanted;
+  rule.set_to_tenant(std::string{tenant_or_default(wanted.to_tenant())});
+  if (rule.from_tenant().empty()) rule.set_from_tenant(rule.to_tenant());
+  if (rule.protocol().empty()) rule.set_protocol(std::string{rule.ports().empty() ? any : tcp});
+  if (!is_valid_rule(w, rule, answer)) return;
+  auto& table = std::get<rule_table>(w.tables.all);
+  if (table.find(rule.name()) != nullptr)
+    return refuse(answer, errc::already_exists, rule_label(rule.name()) + " exists",
+                  "delete it first, or choose another name");
+  if (table.items().size() >= rules_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "the cluster has " + std::to_string(rules_max) + " rules, its limit");
+  if (!w.tables.has_room(rule.ByteSizeLong(), answer)) return;
+  rule.set_created_ms(w.time_ms);
+  *answer.mutable_rules()->add_items() = rule;
+  table.put(std::move(rule));
+}
+
+void remove_rule(const at_work& w, const std::string& name, pb::Answer& answer) {
+  const auto* rule = rules_in(w.tables).find(name);
+  if (rule == nullptr || !w.tables.of_asker.sees(rule->to_tenant()))
+    return refuse(answer, errc::not_found, "there is no " + rule_label(name), "see `rule list`");
+  note_deletion(w);
+  std::get<rule_table>(w.tables.all).erase(name);
+  answer.mutable_done();
+}
+
+// ---------------------------------------------------------------- why not
+
+class reach {
+ public:
+  reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& out)
+      : t_(t), q_(q), lines_(*out.mutable_lines()) {}
+
+  void explain(const pb::Vm& from, const pb::Vm& to) {
+    const auto protocol = q_.protocol().empty() ? std::string{tcp} : q_.protocol();
+    const auto& name = to.spec().name();
+    for (const auto* vm : {&from, &to})
+      if (!is_up(*vm)) return;
+    if (!are_connected(from, to)) return;
+    const auto ends = links(from, to);
+    const auto* mine = ends.first;
+    const auto* theirs = ends.second;
+    if (theirs == nullptr)
+      return say(
+          "they share no network of the cluster: a VM on a bridge is part of that LAN, where rules "
+          "do not apply, so the LAN decides whether they reach each other");
+    const auto way = name + " (" + theirs->address() + ")" +
+                     (q_.port() == 0 ? "" : ", " + protocol + " port " + std::to_string(q_.port()));
+    const pb::Rule* opens = nullptr;
+    const pb::Rule* shuts = nullptr;
+    rules_in(t_).items().for_each([&](const rule_table::item& i) {
+      const auto& rule = *i.message;
+      if (!is_target(rule, to, *theirs) || !is_about(rule, protocol, q_.port())) return;
+      const auto range = parse_subnet(rule.from_addresses());
+      const auto address = parse_ipv4(mine->address());
+      if (range && address ? !range->has(*address) : !is_source(rule, from, *mine)) return;
+      auto& which = rule.deny() ? shuts : opens;
+      if (which == nullptr) which = &rule;
+    });
+    if (shuts != nullptr) return say(rule_label(shuts->name()) + " denies traffic to " + way);
+    const bool same_tenant = from.spec().tenant() == to.spec().tenant();
+    if (opens != nullptr)
+      say(rule_label(opens->name()) + " allows traffic to " + way);
+    else if (same_tenant && mine->network() == theirs->network())
+      say("traffic to " + way + " is allowed: VMs of one tenant on one network reach each other");
+    else
+      return say("no rule allows traffic to " + way +
+                 (same_tenant ? ": it is on another network" : ": it belongs to another tenant") +
+                 "; see `help rule create`");
+    say_what_is_in_the_way(from.node());
+    if (from.node() != to.node()) say_what_is_in_the_way(to.node());
+    if (protocol == tcp && q_.port() != 0)
+      lines_.set_listener(theirs->address());
+    else
+      say("if the guest does not answer, it is not listening on that address, or its own firewall "
+          "blocks the traffic");
+  }
+
+ private:
+  void say(const std::string& line) { lines_.add_lines(line); }
+
+  bool is_up(const pb::Vm& vm) {
+    const auto node = t_.vms_and_nodes.node(node_id{vm.node()});
+    const auto name = "VM " + quote(vm.spec().name());
+    if (vm.phase() != pb::PHASE_RUNNING)
+      say(name + " is " + std::string{phase_name(vm.phase())});
+    else if (!node || reach_of(*node).who == pb::Node::REACH_NONE)
+      say(name + " is on node " + std::to_string(vm.node()) +
+          ", whose VMs do not reach each other: see `node show " + std::to_string(vm.node()) + "`");
+    else
+      return true;
+    return false;
+  }
+
+  void say_what_is_in_the_way(std::uint64_t node) {
+    const auto troubles = troubles_of(*t_.vms_and_nodes.node(node_id{node}));
+    if (!troubles.empty()) say("on node " + std::to_string(node) + ": " + joined(troubles));
+  }
+
+  bool are_connected(const pb::Vm& from, const pb::Vm& to) {
+    if (from.node() == to.node()) return true;
+    for (const auto* vm : {&from, &to}) {
+      const auto node = t_.vms_and_nodes.node(node_id{vm->node()});
+      if (reach_of(*node).who != pb::Node::REACH_HERE) continue;
+      say("VM " + quote(vm->spec().name()) + " is on node " + std::to_string(vm->node()) +
+          ", whose VMs have no connection to VMs on other nodes: see `node show " +
+          std::to_string(vm->node()) + "`");
+      return false;
+    }
+    return true;
+  }
+
+  /// Of both on one network, where there is one; else the first of each that has an address.
+  static std::pair<const pb::Nic*, const pb::Nic*> links(const pb::Vm& from, const pb::Vm& to) {
+    std::pair<const pb::Nic*, const pb::Nic*> out{nullptr, nullptr};
+    for (const auto& mine : from.nics())
+      for (const auto& theirs : to.nics()) {
+        if (mine.address().empty() || theirs.address().empty()) continue;
+        if (mine.network() == theirs.network()) return {&mine, &theirs};
+        if (out.first == nullptr) out = {&mine, &theirs};
+      }
+    return out;
+  }
+
+  const machine::tables& t_;
+  const pb::VmReach& q_;
+  pb::TextLines& lines_;
+};
+
+void explain_reach(const machine::tables& t, const pb::VmReach& q, pb::Answer& out) {
+  const auto tenant = tenant_or_default(q.tenant());
+  const auto from = t.vms_and_nodes.vm(tenant, q.name());
+  if (!from) return no_such_vm(out, tenant, q.name());
+  const auto other = q.to_tenant().empty() ? tenant : std::string_view{q.to_tenant()};
+  const auto to = t.vms_and_nodes.vm(other, q.to());
+  if (!to) return no_such_vm(out, other, q.to());
+  reach{t, q, out}.explain(*from, *to);
+}
+
+}  // namespace
+
+bool is_target(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
+  return vm.spec().tenant() == rule.to_tenant() &&
+         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.to(), vm);
+}
+
+bool is_source(const pb::Rule& rule, const pb::Vm& vm, const pb::Nic& nic) {
+  return rule.from_addresses().empty() && vm.spec().tenant() == rule.from_tenant() &&
+         (rule.network().empty() || rule.network() == nic.network()) && has_labels(rule.from(), vm);
+}
+
+bool is_about(const pb::Rule& rule, std::string_view protocol, std::uint32_t port) {
+  if (rule.protocol() != any && rule.protocol() != protocol) return false;
+  return rule.ports().empty() || std::ranges::any_of(rule.ports(), [&](const pb::PortRange& p) {
+           return p.first() <= port && port <= p.last();
+         });
+}
+
+const noun& rule_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun all{
+      .commands = {{c::kRuleCreateFieldNumber, 1, proposer::client, room::asked,
+                    needs::its_operator, run<&c::rule_create, create_rule>},
+                   {c::kRuleDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::rule_delete, run<&c::rule_delete, remove_rule>}},
+      .queries = {{.field = q::kVmReachFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply<&q::vm_reach, explain_reach>},
+                  {.field = q::kRuleListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options& options) -> std::unique_ptr<listing> {
+                     return std::make_unique<named_listing<rule_table, pb::RuleItems>>(
+                         pb::Answer::kRulesFieldNumber, rules_in(t), query.rule_list().limit(),
+                         query.rule_list().after(), [asker = options.of_asker](const auto& i) {
+                           return asker.sees(i.message->to_tenant())
+                                      ? i.message->SerializeAsString()
+                                      : std::string{};
+                         });
+                   }}}};
+  return all;
+}
+
+}  // namespace blixard::state

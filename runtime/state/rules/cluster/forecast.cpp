@@ -1,0 +1,295 @@
+// See forecast.hpp.
+#include "runtime/state/rules/cluster/forecast.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <string>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr plan_options only_the_best{.listed_max = 1, .rejected_max = 0};
+
+bool is_among(const google::protobuf::RepeatedField<std::uint64_t>& ascending, std::uint64_t node) {
+  return std::binary_search(ascending.begin(), ascending.end(), node);
+}
+
+/// The nodes that fail, then those that were drained: no VM starts from a copy that is left there.
+node_id switched_off(const pb::WhatIf& q, int n) {
+  return node_id{n < q.fail_size() ? q.fail(n) : q.drain(n - q.fail_size())};
+}
+
+pb::Fate fate_of(const pb::Vm& vm, pb::Fate::What what, std::uint64_t to = 0) {
+  pb::Fate out;
+  out.set_tenant(vm.spec().tenant());
+  out.set_name(vm.spec().name());
+  out.set_priority(vm.spec().priority());
+  out.set_what(what);
+  out.set_from(vm.node());
+  out.set_to(to);
+  return out;
+}
+
+void say_what_helps(const pb::Decision& verdict, const words::namer& names, pb::Fate& out) {
+  *out.mutable_fixes() = verdict.fixes();
+  // Its own sentence is that of a cluster that has never had a node.
+  const bool has_no_other =
+      verdict.fixes_size() == 1 && verdict.fixes(0).code() == pb::Why::ADD_NODE;
+  out.set_note(has_no_other ? "add a node: no other one runs VMs"
+                            : words::say_fixes(verdict.fixes(), limits::level, names));
+}
+
+}  // namespace
+
+bool gets_a_node(const pb::Fate& fate) noexcept {
+  return fate.what() == pb::Fate::STARTS || fate.what() == pb::Fate::MOVES;
+}
+
+voters::voters(const inventory& in, const eyes& see) {
+  if (!see) return;
+  in.nodes.for_each([&](const node_usage& n) {
+    const auto seen = see(n.id);
+    if (!seen.votes) return;
+    ++all_;
+    if (does_answer(*n.facts, seen) && !seen.recovering) answering_.push_back(n.id);
+  });
+}
+
+bool voters::answers(node_id node) const { return std::ranges::binary_search(answering_, node); }
+
+void voters::count(pb::Forecast& out) const {
+  const auto gone = std::count_if(out.off().begin(), out.off().end(),
+                                  [this](std::uint64_t node) { return answers(node_id{node}); });
+  out.set_voters(all_);
+  out.set_voters_left(static_cast<std::uint32_t>(std::ssize(answering_) - gone));
+}
+
+forecast::forecast(const inventory& nodes, pb::WhatIf question, std::vector<vm_ptr> vms)
+    : play_(nodes), question_(std::move(question)) {
+  std::ranges::sort(vms, {}, [](const vm_ptr& vm) { return place_in_line::of(*vm); });
+  vms_.resize(vms.size());
+  for (std::size_t i = 0; i < vms.size(); ++i) vms_[i].was = std::move(vms[i]);
+  if (question_.back() != 0) play_.undrain(node_id{question_.back()});
+}
+
+bool forecast::concerns(const pb::WhatIf& question, const pb::Vm& vm) {
+  if (vm.desired() == pb::DESIRED_DELETED) return false;
+  if (is_pending(vm) && !question.add().empty()) return true;
+  if (is_among(question.fail(), vm.node()) || is_among(question.drain(), vm.node())) return true;
+  return !vm.disks().empty() && std::ranges::any_of(vm.disks(0).copies(), [&](const auto& copy) {
+    return is_among(question.drain(), copy.node());
+  });
+}
+
+bool forecast::go_on() {
+  while (stage_ != stage::done && next_ == steps_of(stage_)) {
+    stage_ = static_cast<stage>(static_cast<int>(stage_) + 1);
+    next_ = 0;
+  }
+  if (stage_ == stage::done) return false;
+  step(stage_, next_++);
+  return true;
+}
+
+std::size_t forecast::steps_of(stage s) const {
+  switch (s) {
+    case stage::back:
+      return question_.back() == 0 ? 0 : vms_.size();
+    case stage::add:
+      return static_cast<std::size_t>(question_.add_size());
+    case stage::wait:
+      return question_.add().empty() ? 0 : vms_.size();
+    case stage::cordon:
+      return static_cast<std::size_t>(question_.drain_size());
+    case stage::move:
+    case stage::copy:
+      return question_.drain().empty() ? 0 : vms_.size();
+    case stage::fail:
+      return static_cast<std::size_t>(question_.fail_size()) +
+             static_cast<std::size_t>(question_.drain_size());
+    case stage::lose:
+    case stage::start:
+      return question_.fail().empty() ? 0 : vms_.size();
+    case stage::done:
+      break;
+  }
+  return 0;
+}
+
+void forecast::step(stage s, std::size_t n) {
+  switch (s) {
+    case stage::back:
+      return move_back(vms_[n]);
+    case stage::add:
+      return add(question_.add(static_cast<int>(n)));
+    case stage::wait:
+      if (is_pending(vms_[n].now())) start(vms_[n]);
+      return;
+    case stage::cordon:
+      return play_.drain(node_id{question_.drain(static_cast<int>(n))});
+    case stage::move:
+      return move(vms_[n]);
+    case stage::copy:
+      return move_copies(vms_[n]);
+    case stage::fail:
+      return play_.fail(switched_off(question_, static_cast<int>(n)));
+    case stage::lose:
+      return lose(vms_[n]);
+    case stage::start:
+      if (vms_[n].lost_its_node && is_pending(vms_[n].now())) start(vms_[n]);
+      return;
+    case stage::done:
+      return;
+  }
+}
+
+/// It gets the first id above all that are known, as a rule.
+void forecast::add(const pb::WhatIf::NewNode& node) {
+  std::uint64_t id = added_.empty() ? 0 : added_.back();
+  if (id == 0) play_.nodes().nodes.for_each([&](const node_usage& n) { id = n.id.value(); });
+  while (id == 0 || play_.nodes().find(node_id{id}) != nullptr) ++id;
+  play_.add(node_id{id}, node);
+  added_.push_back(id);
+}
+
+void forecast::start(subject& vm) {
+  auto options = only_the_best;
+  if (vm.lost_its_node) options.leaves = node_id{vm.was->node()};  // its return is no advice
+  const auto decision = plan_of_start(play_.nodes(), vm.now(), options);
+  if (decision.node() == 0) {
+    vm.fate = without_node(vm, decision);
+    return;
+  }
+  vm.fate = fate_of(*vm.was, pb::Fate::STARTS, decision.node());
+  if (!planted(bug::room_given_twice)) play_.start(vm.to_change(), node_id{decision.node()});
+}
+
+pb::Fate forecast::without_node(const subject& vm, const pb::Decision& verdict) const {
+  const auto& in = play_.nodes();
+  const auto names = names_of(in);
+  const auto is_away = [&](std::uint64_t node) {
+    const auto* n = in.find(node_id{node});
+    return n == nullptr || !is_healthy(*n->facts);
+  };
+  const auto homes = homes_of(vm.now(), in);
+  auto out = fate_of(*vm.was, pb::Fate::NO_ROOM);
+  if (const auto pinned = vm.now().spec().placement().node(); pinned != 0 && is_away(pinned)) {
+    out.set_what(pb::Fate::PINNED);
+    out.set_note("it runs only on node " + names(pinned));
+  } else if (!homes.empty() && std::ranges::all_of(homes, is_away)) {
+    out.set_what(pb::Fate::WAITS_FOR_DISK);
+    out.set_note("no node that is left has an up-to-date copy");
+  } else {
+    say_what_helps(verdict, names, out);
+  }
+  return out;
+}
+
+/// As drain_requests (runtime/consensus).
+void forecast::move(subject& vm) {
+  const auto& now = vm.now();
+  if (!is_among(question_.drain(), now.node())) return;
+  const auto& in = play_.nodes();
+  const auto names = names_of(in);
+  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
+  const auto way =
+      now.move_to() != 0 ? way_off{node_id{now.move_to()}, {}, {}} : way_of_drain(in, now);
+  if (way.stays.code() == words::reason::IS_BOUND)
+    return vm.fate->set_note("it " + std::string{what_binds(now)} + " node " + names(now.node()));
+  if (way.stays.code() == words::reason::FITS_NOWHERE)
+    return say_what_helps(way.plan, names, *vm.fate);
+  if (!way.to) return vm.fate->set_note("it " + words::say(way.stays));
+  move_to(vm, way.to);
+}
+
+void forecast::move_back(subject& vm) {
+  const node_id home{question_.back()};
+  const auto& in = play_.nodes();
+  const auto stays =
+      vm.now().move_to() == home.value() ? words::reason{} : why_not_back(in, vm.now(), home);
+  if (stays.code() == words::reason::NOTHING) return move_to(vm, home);
+  vm.fate = fate_of(*vm.was, pb::Fate::STAYS);
+  vm.fate->set_note("it " + words::say(stays, limits::level, names_of(in)));
+}
+
+void forecast::move_to(subject& vm, node_id to) {
+  const auto& now = vm.now();
+  const auto& in = play_.nodes();
+  const auto cold =
+      now.move_to() == to.value() && now.has_moving() && !now.moving().live()
+          ? now.moving().why()
+          : why_not_live(now, *in.find(node_id{now.node()})->facts, *in.find(to)->facts, in.level);
+  vm.fate = fate_of(*vm.was, pb::Fate::MOVES, to.value());
+  vm.fate->set_live(cold.code() == words::reason::NOTHING);
+  if (now.desired() != pb::DESIRED_STOPPED)
+    vm.fate->set_note(words::say(cold, limits::level, names_of(in)));
+  play_.move(vm.to_change(), to);
+}
+
+void forecast::move_copies(subject& vm) {
+  if (!is_copied(vm.now())) return;
+  play_.settle_copies(vm.to_change());
+  const auto& now = vm.now();
+  for (const auto& copy : now.disks(0).copies()) {
+    if (copy.node() == now.node() || !is_among(question_.drain(), copy.node())) continue;
+    auto fate = fate_of(now, pb::Fate::COPY_STAYS);
+    fate.set_from(copy.node());
+    fate.set_note(copies_can_change(now, play_.nodes().level)
+                      ? "no other node can have a copy"
+                      : "a copy is made only while the VM runs");
+    copies_.push_back({std::move(fate), vm.was});
+  }
+}
+
+void forecast::lose(subject& vm) {
+  if (!is_among(question_.fail(), vm.now().node())) return;
+  play_.lose_node(vm.to_change());
+  vm.lost_its_node = true;
+}
+
+std::optional<pb::Fate> forecast::fate_of_disk(const pb::NamedDisk& disk) const {
+  const auto is_left = [this](const pb::Disk::Copy& c) {
+    const auto* n = play_.nodes().find(node_id{c.node()});
+    return is_good(c) && n != nullptr && is_healthy(*n->facts);
+  };
+  const auto& copies = disk.disk().copies();
+  const auto good_among = [&](const auto& nodes) {
+    return std::ranges::find_if(
+        copies, [&](const auto& c) { return is_good(c) && is_among(nodes, c.node()); });
+  };
+  const auto drained = good_among(question_.drain());
+  const auto lost = drained != copies.end() ? drained : good_among(question_.fail());
+  if (lost == copies.end() || std::ranges::any_of(copies, is_left)) return std::nullopt;
+  if (lost == drained && can_get_a_copy(play_.nodes(), disk)) return std::nullopt;
+  pb::Fate out;
+  out.set_tenant(tenant_of_disk(disk));
+  out.set_name(disk.disk().name());
+  out.set_what(lost == drained ? pb::Fate::STAYS : pb::Fate::WAITS_FOR_DISK);
+  out.set_from(lost->node());
+  out.set_note(lost == drained ? "no other node can have a copy"
+                               : "no node that is left has an up-to-date copy");
+  return out;
+}
+
+std::vector<forecast::outcome> forecast::take() {
+  std::vector<outcome> out;
+  for (auto& vm : vms_)
+    if (vm.fate) out.push_back({std::move(*vm.fate), vm.was});
+  std::ranges::move(copies_, std::back_inserter(out));
+  std::stable_partition(out.begin(), out.end(),
+                        [](const outcome& o) { return !gets_a_node(o.fate); });
+  return out;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,619 @@
+// See networks.hpp.
+#include "runtime/state/rules/cluster/networks.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <set>
+#include <utility>
+
+#include "messages/domain/identity.hpp"
+#include "messages/generation.hpp"
+#include "runtime/base/text/endpoint.hpp"
+#include "runtime/base/text/ipv6.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/vm/identity.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t networks_max = 1000;
+constexpr int nics_max = 8;
+constexpr int servers_max = 8;
+constexpr int reserved_max = 100;
+constexpr int tenants_max = 1000;
+constexpr std::size_t link_name_max_bytes = 15;
+constexpr unsigned smallest_prefix = 8;
+constexpr unsigned largest_prefix = 29;
+constexpr unsigned largest_default_prefix = 20;  // nodes need some of it, too
+constexpr std::uint32_t spec_field_of_nics = pb::VmSpec::kNicsFieldNumber;
+
+const network_table& networks(const machine::tables& t) { return std::get<network_table>(t.all); }
+
+std::string network_label(std::string_view name) { return "network " + quote(name); }
+
+/// With the default one, changed or not.
+network_table all_networks(const machine::tables& t) {
+  auto out = networks(t);
+  if (out.find(default_network) == nullptr) out.put(usual_network());
+  return out;
+}
+
+std::optional<pb::Network> find(const machine::tables& t, std::string_view name) {
+  if (name.empty()) name = default_network;
+  if (const auto* known = networks(t).find(name)) return *known;
+  return name == default_network ? std::optional(usual_network()) : std::nullopt;
+}
+
+void refuse_unknown_network(std::string_view name, pb::Answer& answer) {
+  refuse(answer, errc::not_found, "there is no " + network_label(name), "see `network list`");
+}
+
+std::uint64_t used_of(const fleet& all, const pb::Network& network) {
+  return network.subnet().empty() ? all.by<address_book>().vms_on(network.name())
+                                  : all.by<address_book>().addresses(network.name()).size();
+}
+
+pb::Network network_with_usage(const fleet& all, const pb::Network& network) {
+  pb::Network out = network;
+  out.set_addresses_used(used_of(all, network));
+  if (const auto plan = address_plan::of(network))
+    out.set_addresses_free(plan->free(all.by<address_book>().addresses(network.name())));
+  return out;
+}
+
+// ---------------------------------------------------------------- what a network may be
+
+bool is_usable_subnet(const at_work& w, const pb::Network& n, pb::Answer& answer) {
+  const auto no = [&](std::string why, std::string hint = "such as 10.88.0.0/24") {
+    refuse(answer, errc::invalid_argument, "subnet " + quote(n.subnet()) + " " + std::move(why),
+           std::move(hint));
+    return false;
+  };
+  const auto subnet = parse_subnet(n.subnet());
+  if (!subnet)
+    return no(w.worded("is not valid: write ADDRESS/BITS, with all host bits of the address zero",
+                       "is none: ADDRESS/BITS is, where the address has no bits behind BITS"));
+  const auto most = n.name() == default_network ? largest_default_prefix : largest_prefix;
+  if (const auto bits = prefix_of(*subnet); bits < smallest_prefix || bits > most)
+    return no("has /" + std::to_string(bits) + ": /" + std::to_string(smallest_prefix) + " to /" +
+              std::to_string(most) + w.worded(" are allowed", " can be"));
+  const auto top = subnet->first >> 24U;
+  if (top == 0 || top == 127 || top >= 224 || (subnet->first >> 16U) == 0xa9feU)
+    return no(
+        w.worded("is in a reserved, loopback, link-local or multicast range", "is not for hosts"));
+  return true;
+}
+
+bool is_link_name(std::string_view name) {
+  return !name.empty() && name.size() <= link_name_max_bytes && name != "." && name != ".." &&
+         std::ranges::all_of(name,
+                             [](char c) { return c > ' ' && c < 0x7F && c != '/' && c != '"'; });
+}
+
+bool is_valid_network(const at_work& w, const pb::Network& n, pb::Answer& answer) {
+  const auto no = [&](std::string message, std::string hint = {}) {
+    refuse(answer, errc::invalid_argument, std::move(message), std::move(hint));
+    return false;
+  };
+  if (!is_dns_label(n.name())) return no(network_label(n.name()) + name_rule);
+  if (w.level() >= rights_level && n.tenants_size() > tenants_max)
+    return no("a network is open to at most " + std::to_string(tenants_max) + " tenants by name",
+              "--tenant '*' opens it to all");
+  for (const auto& tenant : n.tenants())
+    if (w.level() >= rights_level && tenant != everywhere && !is_dns_label(tenant))
+      return no("tenant " + quote(tenant) + name_rule);
+  if (!n.subnet6().empty() && n.name() != default_network)
+    return no("IPv6 addresses are those of the cluster's own range");
+  if (n.subnet().empty() == n.bridge().empty())
+    return no(w.worded("a network needs either a subnet or a host bridge",
+                       "a network has a subnet, or a bridge of the hosts"),
+              "give one of the two");
+  if (!n.bridge().empty())
+    return is_link_name(n.bridge()) || no(quote(n.bridge()) + " cannot be the name of a bridge");
+  if (!is_usable_subnet(w, n, answer)) return false;
+  if (n.dns_size() > servers_max || n.reserved_size() > reserved_max)
+    return no("a network has at most " + std::to_string(servers_max) + " DNS servers and " +
+              std::to_string(reserved_max) + " reserved ranges");
+  for (const auto& server : n.dns())
+    if (!parse_ipv4(server)) return no("DNS server " + quote(server) + " is no IPv4 address");
+  for (const auto& text : n.reserved())
+    if (const auto range = parse_range(text); !range ||
+                                              !parse_subnet(n.subnet())->has(range->first) ||
+                                              !parse_subnet(n.subnet())->has(range->last))
+      return no("reserved " + quote(text) + " is no address of " + n.subnet() + ", nor a range",
+                "such as 10.88.0.10 or 10.88.0.10-10.88.0.20");
+  return true;
+}
+
+/// A node whose own address is in the subnet; empty: there is none. A network that has it already
+/// can still be changed otherwise.
+std::string node_within(const machine::tables& t, const pb::Network& n, const ipv4_range& subnet) {
+  std::string out;
+  if (const auto old = find(t, n.name()); old && old->subnet() == n.subnet()) return out;
+  t.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& node) {
+    const auto where = parse_endpoint(node.facts->address());
+    const auto address = where ? parse_ipv4(where->host) : std::nullopt;
+    if (out.empty() && node.facts->state() != pb::NODE_LEFT && address && subnet.has(*address))
+      out = "node " + std::to_string(node.id.value()) + " has " + where->host;
+  });
+  return out;
+}
+
+/// No two networks share an address, nor do a network and a node: a host has one way to each.
+bool is_apart(const machine::tables& t, const pb::Network& n, pb::Answer& answer) {
+  const auto subnet = parse_subnet(n.subnet());
+  if (!subnet) return true;
+  std::string other;
+  all_networks(t).items().for_each([&](const network_table::item& i) {
+    const auto theirs = parse_subnet(i.message->subnet());
+    if (other.empty() && i.message->name() != n.name() && theirs && theirs->meets(*subnet))
+      other = network_label(i.message->name()) + " has " + i.message->subnet();
+  });
+  if (other.empty()) other = node_within(t, n, *subnet);
+  if (other.empty()) return true;
+  refuse(answer, errc::conflict, n.subnet() + " is taken: " + other, "choose another subnet");
+  return false;
+}
+
+// ---------------------------------------------------------------- commands
+
+void store_network(const at_work& w, pb::Network network, pb::Answer& answer) {
+  network.clear_addresses_used();
+  network.clear_addresses_free();
+  *answer.mutable_networks()->add_items() = network_with_usage(w.vms_and_nodes, network);
+  std::get<network_table>(w.tables.all).put(std::move(network));
+}
+
+/// In a command "br0/20" is VLAN 20 behind br0: a program that knows no VLANs refuses such a name.
+/// False: the answer says why.
+bool take_vlan(pb::Network& n, pb::Answer& answer) {
+  constexpr std::uint32_t vlan_max = 4094;
+  n.clear_vlan();
+  const auto slash = n.bridge().find('/');
+  if (slash == std::string::npos) return true;
+  const auto digits = std::string_view{n.bridge()}.substr(slash + 1);
+  std::uint32_t number = 0;
+  const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (failed != std::errc{} || end != digits.data() + digits.size() || number == 0 ||
+      number > vlan_max) {
+    refuse(answer, errc::invalid_argument, quote(digits) + " is not a VLAN id",
+           "VLAN ids are 1 to " + std::to_string(vlan_max));
+    return false;
+  }
+  n.set_vlan(number);
+  n.mutable_bridge()->resize(slash);
+  return true;
+}
+
+void create_network(const at_work& w, const pb::Network& asked, pb::Answer& answer) {
+  pb::Network wanted = asked;
+  if (w.level() >= vlan_level && !take_vlan(wanted, answer)) return;
+  if (!is_valid_network(w, wanted, answer)) return;
+  if (find(w.tables, wanted.name()))
+    return refuse(answer, errc::already_exists, network_label(wanted.name()) + " exists",
+                  "`network set " + wanted.name() + "` changes it");
+  if (networks(w.tables).items().size() >= networks_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "the cluster has " + std::to_string(networks_max) + " networks, its limit");
+  if (!is_apart(w.tables, wanted, answer) || !w.tables.has_room(wanted.ByteSizeLong(), answer))
+    return;
+  pb::Network network = wanted;
+  network.set_created_ms(w.time_ms);
+  store_network(w, std::move(network), answer);
+}
+
+void set_network(const at_work& w, const pb::NetworkSet& change, pb::Answer& answer) {
+  const auto& wanted = change.network();
+  const auto old = find(w.tables, wanted.name());
+  if (!old) return refuse_unknown_network(wanted.name(), answer);
+  pb::Network now = *old;
+  for (const auto field : change.fields()) switch (field) {
+      case pb::Network::kSubnetFieldNumber:
+        now.set_subnet(wanted.subnet());
+        break;
+      case pb::Network::kDnsFieldNumber:
+        *now.mutable_dns() = wanted.dns();
+        break;
+      case pb::Network::kNatFieldNumber:
+        now.set_nat(wanted.nat());
+        break;
+      case pb::Network::kReservedFieldNumber:
+        *now.mutable_reserved() = wanted.reserved();
+        break;
+      case pb::Network::kTenantsFieldNumber:
+        *now.mutable_tenants() = wanted.tenants();
+        if (w.level() >= rights_level) break;
+        [[fallthrough]];
+      default:
+        return refuse(answer, errc::invalid_argument,
+                      w.worded("this setting of a network cannot be changed",
+                               "that cannot be changed of a network"),
+                      "create another one");
+    }
+  if (!is_valid_network(w, now, answer)) return;
+  if (const auto used = used_of(w.vms_and_nodes, *old); used != 0 && now.subnet() != old->subnet())
+    return refuse(answer, errc::invalid_state,
+                  network_label(now.name()) + " has " + std::to_string(used) +
+                      w.worded(" addresses in use, so its subnet cannot be changed",
+                               " addresses in use: its subnet stays"),
+                  "VMs keep their addresses until they are deleted; create another network");
+  if (!is_apart(w.tables, now, answer) || !w.tables.has_room(now.ByteSizeLong(), answer)) return;
+  store_network(w, std::move(now), answer);
+}
+
+void delete_network(const at_work& w, const std::string& name, pb::Answer& answer) {
+  const auto old = find(w.tables, name);
+  if (!old) return refuse_unknown_network(name, answer);
+  if (name == default_network)
+    return refuse(answer, errc::invalid_state, "the default network is always there",
+                  "`network set default` changes it");
+  if (const auto vms = w.vms_and_nodes.by<address_book>().vms_on(name); vms != 0)
+    return refuse(
+        answer, errc::invalid_state,
+        network_label(name) + " is in use by " + std::to_string(vms) + (vms == 1 ? " VM" : " VMs"),
+        "delete the VMs first");
+  std::get<network_table>(w.tables.all).erase(name);
+  answer.mutable_done();
+}
+
+void show_network(const machine::tables& t, const std::string& name, const rights& asker,
+                  pb::Answer& out) {
+  auto network = find(t, name);
+  if (network) network = as_seen(asker, *network);
+  if (!network) return refuse_unknown_network(name, out);
+  *out.mutable_networks()->add_items() = network_with_usage(t.vms_and_nodes, *network);
+}
+
+std::unique_ptr<listing> list(const machine::tables& t, const pb::Query& query,
+                              const list_options& options) {
+  network_table shown;
+  all_networks(t).items().for_each([&](const network_table::item& i) {
+    if (const auto seen = as_seen(options.of_asker, *i.message))
+      shown.put(network_with_usage(t.vms_and_nodes, *seen));
+  });
+  return std::make_unique<named_listing<network_table, pb::NetworkItems>>(
+      pb::Answer::kNetworksFieldNumber, shown, query.network_list().limit(),
+      query.network_list().after(), [](const auto& i) { return i.message->SerializeAsString(); });
+}
+
+// ---------------------------------------------------------------- what a VM gets
+
+class nic_maker : at_work {
+ public:
+  nic_maker(const at_work& w, pb::Vm& vm, pb::Answer& answer)
+      : at_work(w), vm_(vm), answer_(answer) {
+    had_.Swap(vm.mutable_nics());
+  }
+
+  bool add(const pb::NicSpec& wanted);
+  bool may_publish();
+
+ private:
+  bool no(errc code, std::string message, std::string hint = {}) {
+    refuse(answer_, code, std::move(message), std::move(hint));
+    return false;
+  }
+  [[nodiscard]] std::string owner(vm_id id) const {
+    const auto vm = vms_and_nodes.vm(id);
+    if (vm && !tables.of_asker.sees(vm->spec().tenant())) return "a VM of another tenant";
+    return "VM " + quote(vm ? vm->spec().name() : std::string{});
+  }
+  /// On a network that it stays on a VM keeps what it has, unless it wants another address.
+  [[nodiscard]] const pb::Nic* kept(const std::string& network, std::string_view address) const {
+    const auto it = std::ranges::find(had_, network, &pb::Nic::network);
+    return it != had_.end() && (address.empty() || address == it->address()) ? &*it : nullptr;
+  }
+  [[nodiscard]] bool is_own(vm_id owner) const {
+    return vm_.id() != 0 && owner.value() == vm_.id();
+  }
+  bool may_have(const address_plan& plan, const std::string& network, std::string_view text);
+  /// A VM's number goes up with each, and so do addresses.
+  [[nodiscard]] std::uint64_t number() const {
+    return vm_.id() != 0 ? vm_.id() : tables.next_vm_id;
+  }
+
+  pb::Vm& vm_;
+  pb::Answer& answer_;
+  google::protobuf::RepeatedPtrField<pb::Nic> had_;
+};
+
+bool nic_maker::may_have(const address_plan& plan, const std::string& network,
+                         std::string_view text) {
+  const auto address = parse_ipv4(text);
+  if (!address) return no(errc::invalid_argument, quote(text) + " is no IPv4 address");
+  if (!plan.is_for_vms(*address))
+    return no(errc::invalid_argument,
+              std::string{text} + " is no address for VMs of " + network_label(network),
+              "see `network show " + network + "`");
+  const auto& taken = vms_and_nodes.by<address_book>().addresses(network);
+  if (const auto it = taken.find(*address); it != taken.end() && !is_own(it->second))
+    return no(errc::already_exists, owner(it->second) + " has " + std::string{text},
+              "choose another address, or none");
+  return true;
+}
+
+bool nic_maker::add(const pb::NicSpec& wanted) {
+  auto network = bridge_itself(wanted.network());
+  if (!network) network = find(tables, wanted.network());
+  if (!network) {
+    refuse_unknown_network(wanted.network(), answer_);
+    return false;
+  }
+  const auto& name = network->name();
+  if (std::ranges::any_of(vm_.nics(), [&](const pb::Nic& n) { return n.network() == name; }))
+    return no(errc::invalid_argument, "the VM would be twice on " + network_label(name));
+  if (const auto* nic = kept(name, wanted.address())) {
+    auto& same = *vm_.add_nics() = *nic;
+    same.set_mac(made_mac_of(*nic));  // until give_identity
+    same.clear_made_mac();
+    return true;
+  }
+  auto& nic = *vm_.add_nics();
+  nic.set_network(name);
+  const auto plan = address_plan::of(*network);
+  if (!plan) {
+    if (!wanted.address().empty())
+      return no(errc::invalid_argument,
+                network_label(name) + worded(" is a bridge: its addresses are assigned by the LAN",
+                                             " gives no addresses: the LAN does"));
+    const auto drawn = hash_of(object_kind::named, number(), name);
+    nic.set_mac(mac_of(static_cast<ipv4>(drawn.low)));
+    nic.mutable_mac()->at(1) = '\xbc';  // apart from those that are made of addresses
+    return true;
+  }
+  if (!wanted.address().empty()) {
+    if (!may_have(*plan, name, wanted.address())) return false;
+    nic.set_address(wanted.address());
+  } else {
+    const auto& taken = vms_and_nodes.by<address_book>().addresses(name);
+    const auto turn = static_cast<ipv4>(number() % plan->subnet().size());
+    const auto found = plan->next_free(taken, plan->gateway() + turn);
+    if (!found)
+      return no(errc::quota_exceeded,
+                network_label(name) + " has no free address: " + std::to_string(taken.size()) +
+                    " are in use",
+                "`network create lab --subnet 10.88.0.0/16` makes one, and --network lab puts the "
+                "VM there");
+    nic.set_address(to_text(*found));
+  }
+  const auto address = *parse_ipv4(nic.address());
+  nic.set_address6(beside(find(tables, default_network)->subnet6(), address));
+  nic.set_mac(mac_of(address));
+  return true;
+}
+
+bool nic_maker::may_publish() {
+  const auto& spec = vm_.spec();
+  if (vm_.nics(0).address().empty() && (!spec.publish().empty() || !spec.ports().empty()))
+    return no(errc::invalid_argument,
+              worded("ports cannot be published on " + network_label(vm_.nics(0).network()) +
+                         ": its addresses are assigned by the LAN, not by the cluster",
+                     "ports of the hosts lead to addresses of the cluster, and on " +
+                         network_label(vm_.nics(0).network()) + " the LAN gives them"),
+              worded("give --network default as the first network, or publish no ports",
+                     "--network default in front of it, or no ports"));
+  std::set<std::pair<std::uint32_t, bool>> seen;
+  for (const auto& port : vm_.spec().publish()) {
+    const auto text = "port " + std::to_string(port.host()) + (port.udp() ? " (UDP)" : "");
+    if (port.host() == 0 || port.host() > 65535 || port.guest() == 0 || port.guest() > 65535)
+      return no(errc::invalid_argument, "ports are 1 to 65535");
+    if (!seen.insert({port.host(), port.udp()}).second)
+      return no(errc::invalid_argument, text + " is published twice");
+    if (const auto who = vms_and_nodes.by<address_book>().publisher_of(port); who && !is_own(who))
+      return no(errc::already_exists, owner(who) + " publishes " + text, "choose another port");
+    if (port.udp()) continue;
+    const auto end = ":" + std::to_string(port.host());
+    bool is_ours = false;
+    vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+      is_ours = is_ours || (n.facts->state() != pb::NODE_LEFT && n.facts->address().ends_with(end));
+    });
+    if (is_ours) return no(errc::already_exists, "nodes listen on " + text, "choose another port");
+  }
+  return true;
+}
+
+/// Each address goes to the network that it is of, in whatever order they were given.
+std::vector<pb::NicSpec> sorted_out(const at_work& w,
+                                    const google::protobuf::RepeatedPtrField<pb::NicSpec>& wanted) {
+  std::vector<pb::NicSpec> out{wanted.begin(), wanted.end()};
+  const auto is_of = [&](const pb::NicSpec& nic, const std::string& address) {
+    const auto network = find(w.tables, nic.network());
+    const auto subnet = network ? parse_subnet(network->subnet()) : std::nullopt;
+    const auto known = parse_ipv4(address);
+    return subnet && known && subnet->has(*known);
+  };
+  for (auto& nic : out)
+    for (auto& other : out)
+      if (!nic.address().empty() && !is_of(nic, nic.address()) && is_of(other, nic.address()) &&
+          !is_of(other, other.address()))
+        std::swap(*nic.mutable_address(), *other.mutable_address());
+  return out;
+}
+
+}  // namespace
+
+pb::Network usual_network() {
+  pb::Network out;
+  out.set_name(std::string{default_network});
+  out.set_subnet("10.77.0.0/16");
+  return out;
+}
+
+std::optional<pb::Network> bridge_itself(std::string_view name) {
+  constexpr std::string_view prefix = "bridge:";
+  if (!name.starts_with(prefix) || !is_link_name(name.substr(prefix.size()))) return std::nullopt;
+  pb::Network out;
+  out.set_name(std::string{name});
+  out.set_bridge(std::string{name.substr(prefix.size())});
+  return out;
+}
+
+std::optional<pb::Network> network_of(const machine::tables& t, std::string_view name) {
+  return find(t, name);
+}
+
+std::optional<address_plan> address_plan::of(const pb::Network& network) {
+  const auto subnet = parse_subnet(network.subnet());
+  if (!subnet) return std::nullopt;
+  address_plan out;
+  out.subnet_ = *subnet;
+  std::vector<ipv4_range> kept{{subnet->first, out.gateway()}, {subnet->last, subnet->last}};
+  if (network.name() == default_network) {
+    const auto many = static_cast<ipv4>(subnet->size() / 16);
+    out.nodes_ = {subnet->last - many + 1, subnet->last};
+    kept.push_back(*out.nodes_);
+  }
+  for (const auto& text : network.reserved())
+    if (const auto range = parse_range(text)) kept.push_back(*range);
+  std::ranges::sort(kept, {}, &ipv4_range::first);
+  for (const auto& range : kept) {
+    if (!out.kept_.empty() && range.first <= out.kept_.back().last)
+      out.kept_.back().last = std::max(out.kept_.back().last, range.last);
+    else
+      out.kept_.push_back(range);
+  }
+  return out;
+}
+
+bool address_plan::is_for_vms(ipv4 address) const noexcept {
+  return subnet_.has(address) && address > gateway() && address != subnet_.last &&
+         !(nodes_ && nodes_->has(address));
+}
+
+std::optional<ipv4> address_plan::next_free(const address_book::taken& taken, ipv4 from) const {
+  ipv4 at = subnet_.has(from) ? from : subnet_.first;
+  const ipv4 begin = at;
+  for (bool around = false; !around || at < begin;) {
+    const auto kept =
+        std::ranges::find_if(kept_, [&](const ipv4_range& range) { return range.has(at); });
+    if (kept == kept_.end() && !taken.contains(at)) return at;
+    const ipv4 last = kept == kept_.end() ? at : kept->last;
+    if (last == subnet_.last && around) return std::nullopt;
+    around = around || last == subnet_.last;
+    at = last == subnet_.last ? subnet_.first : last + 1;
+  }
+  return std::nullopt;
+}
+
+std::uint64_t address_plan::free(const address_book::taken& taken) const {
+  std::uint64_t out = subnet_.size() - taken.size();
+  for (const auto& range : kept_) {
+    out -= range.size();
+    out += static_cast<std::uint64_t>(
+        std::distance(taken.lower_bound(range.first), taken.upper_bound(range.last)));
+  }
+  return out;
+}
+
+std::map<node_id, ipv4> node_addresses(const inventory& in, const address_plan& plan) {
+  std::map<node_id, ipv4> out;
+  if (!plan.nodes()) return out;
+  const auto& range = *plan.nodes();
+  // 1 to 254 at the end of the range, the others before them, downwards.
+  const auto place = [&](std::uint64_t n) {
+    return range.last - static_cast<ipv4>(n < 255 ? 255 - n : n);
+  };
+  const auto places = range.size() - 1;
+  std::set<ipv4> taken;
+  in.nodes.for_each([&](const node_usage& n) {
+    if (taken.size() >= places) return;
+    auto number = (n.id.value() - 1) % places;
+    while (!taken.insert(place(number + 1)).second) number = (number + 1) % places;
+    out.emplace(n.id, place(number + 1));
+  });
+  return out;
+}
+
+void give_range(const at_work& w, cluster_id cluster) {
+  auto usual = *find(w.tables, default_network);
+  usual.set_subnet6(unique_range(cluster.value() >> generation_bits));
+  std::get<network_table>(w.tables.all).put(std::move(usual));
+}
+
+std::string mac_of(ipv4 address) {
+  std::string out{"\x02\xbb"};
+  for (unsigned shift = 32; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(address >> (shift - 8)));
+  return out;
+}
+
+bool give_addresses(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+  const auto& spec = vm.spec();
+  if (spec.backend() == pb::BACKEND_PROCESS) {
+    if (spec.nics().empty() && spec.publish().empty()) return give_identity(w, vm, answer);
+    refuse(answer, errc::invalid_argument,
+           "a process has the network of its host, and no address of its own");
+    return false;
+  }
+  if (spec.nics_size() > nics_max) {
+    refuse(answer, errc::invalid_argument,
+           "a VM is on " + std::to_string(nics_max) + " networks at most");
+    return false;
+  }
+  nic_maker make{w, vm, answer};
+  if (spec.nics().empty())
+    return make.add({}) && make.may_publish() && give_identity(w, vm, answer);
+  const auto wanted = sorted_out(w, spec.nics());
+  return std::ranges::all_of(wanted, [&](const auto& nic) { return make.add(nic); }) &&
+         make.may_publish() && give_identity(w, vm, answer);
+}
+
+bool place_addresses(const at_work& w, const pb::VmSet& request, pb::VmSpec& spec,
+                     pb::Answer& answer) {
+  if (std::ranges::find(request.fields(), spec_field_of_nics) != request.fields().end())
+    return true;
+  for (int place = 0; const auto& given : request.spec().nics()) {
+    if (spec.nics().empty()) spec.add_nics();
+    if (!given.mac().empty() && place >= spec.nics_size()) {
+      refuse(answer, errc::invalid_argument, "--mac is given more often than the VM has networks");
+      return false;
+    }
+    if (!given.mac().empty()) spec.mutable_nics(place)->set_mac(given.mac());
+    ++place;
+    if (!given.mac().empty() && given.address().empty()) continue;
+    const auto address = parse_ipv4(given.address());
+    const auto nic = std::ranges::find_if(*spec.mutable_nics(), [&](const pb::NicSpec& n) {
+      const auto network = find(w.tables, n.network());
+      const auto subnet = network ? parse_subnet(network->subnet()) : std::nullopt;
+      return subnet && address && subnet->has(*address);
+    });
+    if (nic == spec.mutable_nics()->end()) {
+      refuse(answer, errc::invalid_argument,
+             quote(given.address()) + " is no address of a network that the VM is on",
+             "`network list` has the networks, and --network puts it on another one");
+      return false;
+    }
+    nic->set_address(given.address());
+  }
+  return true;
+}
+
+void adopt_addresses(const at_work& w, pb::Vm& vm) {
+  if (!vm.nics().empty() || vm.has_test() || vm.spec().backend() == pb::BACKEND_PROCESS) return;
+  pb::Answer ignored;
+  if (!give_addresses(w, vm, ignored)) vm.clear_nics();
+}
+
+const noun& network_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun all{
+      .commands = {{c::kNetworkCreateFieldNumber, 1, proposer::client, room::asked,
+                    needs::admin_of_all, run<&c::network_create, create_network>},
+                   {c::kNetworkSetFieldNumber, 1, proposer::client, room::asked,
+                    needs::admin_of_all, run<&c::network_set, set_network>},
+                   {c::kNetworkDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::admin_of_all, run<&c::network_delete, delete_network>}},
+      .queries = {{.field = q::kNetworkShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::network_show, show_network>},
+                  {.field = q::kNetworkListFieldNumber, .needs = needs::any_role, .list = list}}};
+  return all;
+}
+
+}  // namespace blixard::state

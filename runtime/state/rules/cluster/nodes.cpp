@@ -1,0 +1,620 @@
+// Nodes: commands, queries, lists, and what configuration changes tell about them.
+//
+// `node_down` may be proposed only when nothing of the node's VMs can still be running (its lease
+// has expired, runtime/vm/README.md): they are free to start elsewhere. A node that was removed has
+// left with it.
+#include <algorithm>
+#include <charconv>
+
+#include "messages/domain/labels.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/node_name.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/condition.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t text_max_bytes = 1024;
+constexpr std::uint64_t amount_max = 1ULL << 50;  // so that sums over nodes_max nodes fit
+/// From there on a witness, which does not register, has the name that it has joined with.
+constexpr std::uint32_t witness_name_level = 2;
+
+void no_such_node(node_id id, pb::Answer& answer) {
+  refuse(answer, errc::not_found, "there is no node " + to_string(id), "see `node list`");
+}
+
+bool is_registrable(const pb::Node& n, pb::Answer& answer) {
+  const auto& c = n.capacity();
+  if (n.id() == 0) {
+    refuse(answer, errc::invalid_argument, "a node's id is not 0");
+  } else if (c.vcpus() > amount_max || c.memory_bytes() > amount_max ||
+             c.disk_bytes() > amount_max) {
+    refuse(answer, errc::invalid_argument, "a node's capacity is at most 2^50");
+  } else if (n.name().size() > text_max_bytes || n.address().size() > text_max_bytes ||
+             n.version().size() > text_max_bytes || n.labels_size() > spec_limits::labels) {
+    refuse(answer, errc::too_large, "the node's name, address, version or labels are too long");
+  } else {
+    return true;
+  }
+  return false;
+}
+
+/// Its last life may hold a lease.
+bool may_run_vms(const pb::Node& node) {
+  return node.incarnation() != 0 && node.state() != pb::NODE_DOWN && node.state() != pb::NODE_LEFT;
+}
+
+/// What a node that is there shows. One that was removed may still run VMs, until its lease ends.
+pb::NodeState state_while_there(const pb::Node& node) {
+  if (node.removed()) return pb::NODE_DRAINING;
+  if (node.disk_full()) return pb::NODE_DISK_FULL;
+  return node.cordoned() ? pb::NODE_CORDONED : pb::NODE_READY;
+}
+
+/// Whoever had the id before can tell by the list that it is no member any more, whatever it has
+/// missed. (A witness does not register: its disk is that of its admission.)
+void replace_disk(const pb::Node* before, std::uint64_t disk, pb::Node& node) {
+  std::vector<std::uint64_t> former;
+  if (before != nullptr) {
+    former.assign(before->former_disks().begin(), before->former_disks().end());
+    if (before->disk() != 0) former.push_back(before->disk());
+  }
+  std::erase(former, disk);
+  if (former.size() > limits::former_disks_max) former.erase(former.begin());
+  node.set_disk(disk);
+  node.mutable_former_disks()->Assign(former.begin(), former.end());
+}
+
+bool is_former(const pb::Node& node, std::uint64_t disk) {
+  return std::ranges::find(node.former_disks(), disk) != node.former_disks().end();
+}
+
+void leave(pb::Node& node) {
+  node.set_state(pb::NODE_LEFT);
+  node.set_cordoned(false);
+  node.set_draining(false);
+}
+
+/// Its sentences come when the answer leaves (machine.cpp).
+void show_node(const node_usage& n, pb::Answer& answer) {
+  write_node(n, *answer.mutable_nodes()->add_nodes());
+}
+
+class node_commands : at_work {
+ public:
+  explicit node_commands(const at_work& w) : at_work(w) {}
+
+  void enroll(const pb::NodeRegister& reg, pb::Answer& answer);
+  void down(const pb::NodeDown& down, pb::Answer& answer);
+  void cordon(const pb::NodeCordon& cordon, pb::Answer& answer);
+  void disk(const pb::NodeDisk& disk, pb::Answer& answer);
+  void lease(const pb::NodeLease& lease, pb::Answer& answer);
+  void learn_address(const pb::ConfChange& change);
+  void forget_removed(const pb::ConfChange& change);
+
+ private:
+  void release_vms_of(node_id node, bool removed);
+  void forget_copies_on(node_id node);
+  void give_back_vms(node_id node);
+  [[nodiscard]] bool has_disk_and_room(const pb::Vm& vm, node_id node) const;
+  [[nodiscard]] pb::Vm given_back(const pb::Vm& vm) const;
+  [[nodiscard]] pb::Vm without_node(const pb::Vm& vm, bool removed) const;
+};
+
+void node_commands::enroll(const pb::NodeRegister& reg, pb::Answer& answer) {
+  pb::Node now = reg.node();
+  if (!is_registrable(now, answer)) return;
+  const node_id id{now.id()};
+  const auto old = vms_and_nodes.node(id);
+  if (old) {
+    if (old->state() == pb::NODE_LEFT)
+      return refuse(answer, errc::invalid_state,
+                    "node " + to_string(id) + " was removed from the cluster", "let it join again");
+    if (now.incarnation() < old->incarnation())
+      return refuse(answer, errc::conflict,
+                    "node " + to_string(id) + " has registered as incarnation " +
+                        std::to_string(old->incarnation()) + " already");
+    // Whoever starts on another disk cannot see what the former life still runs, and could start
+    // it once more. The lease of that life ends; then it is declared down.
+    if (may_run_vms(*old) && old->disk() != 0 && now.disk() != old->disk() &&
+        !planted(bug::other_disk_takes_over))
+      return refuse(answer, errc::conflict,
+                    "node " + to_string(id) +
+                        " starts with another data directory, and VMs of the former one may run "
+                        "until its lease has ended",
+                    "it registers again by itself");
+    // Its VMs may run elsewhere by now. A node that says so has not seen it yet: it could get a
+    // lease and still start what its older state assigns to it.
+    if (now.incarnation() == old->incarnation() && old->state() == pb::NODE_DOWN)
+      return refuse(answer, errc::conflict,
+                    "node " + to_string(id) + " was declared down as incarnation " +
+                        std::to_string(old->incarnation()),
+                    "register as a higher one");
+  } else if (vms_and_nodes.inventory().nodes.size() >= limits::nodes_max) {
+    return refuse(answer, errc::quota_exceeded, "the cluster has 10000 nodes, its limit");
+  }
+  // Its log lacks what the other one has acknowledged since: the members would speak to it in vain.
+  if (level() != 0 && old && is_former(*old, now.disk()))
+    return refuse(answer, errc::conflict,
+                  "node " + to_string(id) + " has started with another data directory since");
+  if (now.level() < level())
+    return refuse(answer, errc::unsupported,
+                  "the program of node " + to_string(id) + " is too old for the cluster",
+                  "start the newer one there");
+  // An entry on its way may still say less than this life has asked for since.
+  if (old && old->incarnation() == now.incarnation())
+    now.set_lease_seconds(std::max(now.lease_seconds(), old->lease_seconds()));
+  now.set_lease_seconds(std::max(now.lease_seconds(), usual_lease_seconds(tables)));
+  now.set_cordoned(old && old->cordoned());
+  now.set_draining(old && old->draining());
+  if (level() >= drains_level) keep_drain(old.get(), now);
+  now.set_removed(old && old->removed());
+  now.set_state(state_while_there(now));
+  if (now.address().empty() && old) now.set_address(old->address());
+  if (level() >= rights_level) now.set_key(old ? old->key() : "");  // no node's own to say
+  if (level() != 0) {  // what it keeps and is to delete has nothing to do with a restart
+    now.clear_kept();
+    now.clear_removals();
+    if (old) *now.mutable_kept() = old->kept();
+    if (old) *now.mutable_removals() = old->removals();
+    if (old) *now.mutable_former_disks() = old->former_disks();
+    if (old && old->disk() != now.disk()) {
+      if (old->disk() != 0) forget_copies_on(id);
+      replace_disk(old.get(), now.disk(), now);
+    }
+  }
+  if (level() >= trash_level) list_trash(tables, now);
+  const bool same_disk = old && old->disk() == now.disk();
+  vms_and_nodes.put_node(std::move(now));
+  if (same_disk && level() >= give_back_level) give_back_vms(id);
+  show_node(*vms_and_nodes.inventory().find(id), answer);
+}
+
+/// It stood still there while the node was away, and nothing has happened to it since.
+pb::Vm node_commands::given_back(const pb::Vm& vm) const {
+  pb::Vm out = vm;
+  const auto& left = vm.left_behind();
+  out.set_generation(vm.generation() + 1);
+  note(out, now(), make_reason(reason::GOT_BACK, {left.node()}));
+  assign(*this, out, node_id{left.node()});
+  out.set_placed_index(left.placed_index());
+  // It goes on with what it had.
+  if (vm.has_runs_as()) *out.mutable_runs_as() = vm.runs_as();
+  out.set_outgrown(vm.outgrown());
+  return out;
+}
+
+/// The host may have less than before.
+bool node_commands::has_disk_and_room(const pb::Vm& vm, node_id node) const {
+  const auto& n = *vms_and_nodes.inventory().find(node);
+  const bool is_counted = seat_of(vm) == node;
+  const auto more = is_counted ? resources{} : needs_of(as_it_runs_here(vm).spec());
+  return (vm.disks().empty() || is_good_on(vm, node)) &&
+         n.allocated.vcpus + more.vcpus <= n.capacity.vcpus &&
+         n.allocated.memory_bytes + more.memory_bytes <= n.capacity.memory_bytes;
+}
+
+void node_commands::give_back_vms(node_id node) {
+  std::vector<vm_ptr> left;
+  for (const auto& next : vms_and_nodes.by<seat_index>().pending()) {
+    auto vm = vms_and_nodes.vm(next.id);
+    const auto& was = vm->left_behind();
+    const bool is_as_it_was = node_id{was.node()} == node && was.generation() == vm->generation();
+    if (is_as_it_was && !is_unsure_of_copies(*vm)) left.push_back(std::move(vm));
+  }
+  for (const auto& vm : left)
+    if (has_disk_and_room(*vm, node)) vms_and_nodes.put_vm(given_back(*vm));
+}
+
+/// It came back with another data directory: what others have a good copy of is out there. (Of a
+/// disk without another one the node itself says whether it still has it.)
+void node_commands::forget_copies_on(node_id node) {
+  std::vector<vm_ptr> there;
+  vms_and_nodes.vms().for_each([&](const vm_item& i) {
+    if (is_good_on(*i.vm, node)) there.push_back(i.vm);
+  });
+  for (const auto& vm : there)
+    if (pb::Vm next = *vm; take_copy_out(next, node, time_ms))
+      vms_and_nodes.put_vm(std::move(next));
+  forget_loose_copies(vms_and_nodes, node, time_ms);
+}
+
+/// Its disk is on the node that it had, and on those nodes is what `vm start --accept-loss` could
+/// go on from.
+reason disk_away(const pb::Vm& vm, std::uint64_t from) {
+  auto out = make_reason(reason::DISK_AWAY, {from});
+  if (!vm.disks().empty())
+    for (const auto& c : vm.disks(0).copies())
+      if (c.state() == pb::Disk::COPY_OUT && c.stamp() != 0) out.add_n(c.node());
+  return out;
+}
+
+pb::Vm node_commands::without_node(const pb::Vm& vm, bool removed) const {
+  const auto gone = make_reason(removed ? reason::NODE_REMOVED : reason::NODE_DOWN, {vm.node()});
+  pb::Vm out = vm;
+  lose_memory(out, now(), gone);
+  if (level() != 0) leave_files(out, false);
+  const auto homes = homes_of(out, level());
+  const bool bound = std::ranges::find(homes, vm.node()) != homes.end() &&
+                     std::ranges::none_of(homes, [&](std::uint64_t home) {
+                       return home != vm.node() && vms_and_nodes.is_there(node_id{home});
+                     });
+  out.set_generation(vm.generation() + 1);
+  out.set_node(0);
+  out.clear_move_to();
+  out.set_pid(0);
+  out.clear_accelerator();
+  clear_verdict(out);
+  const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
+  enter(out, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
+  auto why = gone;
+  if (!stopped && bound)
+    why = because(disk_away(out, vm.node()), gone);
+  else if (!stopped && level() != 0 && vm.spec().placement().node() == vm.node())
+    why = because(make_reason(reason::WAITS_FOR_ITS), gone);
+  else if (!stopped)
+    why = because(make_reason(reason::WAITS_FOR_OTHER), gone);
+  note(out, now(), why);
+  // Of one that is stopped it would stand there when the node is back.
+  set_why(out, now(), stopped && level() != 0 ? reason{} : why);
+  if (!stopped && !removed && vm.placed_index() != 0) {
+    auto& left = *out.mutable_left_behind();
+    left.set_node(vm.node());
+    left.set_placed_index(vm.placed_index());
+    left.set_generation(out.generation());
+  }
+  return out;
+}
+
+/// Takes every VM from the node: those that should run wait for another one, or for this one, where
+/// it has their disk. Those that are being deleted are gone; their files go when the node is back.
+void node_commands::release_vms_of(node_id node, bool removed) {
+  const std::set<vm_id> ids = vms_and_nodes.vms_on(node);
+  removal_lists removals;
+  for (const vm_id id : ids) {
+    const auto vm = vms_and_nodes.vm(id);
+    // A stopped one can only be started there: its share of the node stays its own.
+    const bool stays = level() != 0 && !removed && vm->phase() == pb::PHASE_STOPPED &&
+                       vm->desired() == pb::DESIRED_STOPPED && has_any_disk(*vm);
+    if (vm->desired() == pb::DESIRED_DELETED && level() >= attached_stay_level) {
+      delete_vm(*this, *vm, {}, removals);
+    } else if (vm->desired() == pb::DESIRED_DELETED) {
+      if (level() != 0) add_removals(*vm, {}, removals);
+      vms_and_nodes.remove_vm(id);
+    } else if (vm->has_suspension() && !removed) {
+      vms_and_nodes.put_vm(waiting_with_memory(*this, *vm));
+    } else if (!stays) {
+      vms_and_nodes.put_vm(without_node(*vm, removed));
+    }
+  }
+  ask_for_removals(vms_and_nodes, removals);
+}
+
+void node_commands::down(const pb::NodeDown& down, pb::Answer& answer) {
+  const node_id id{down.node()};
+  const auto old = vms_and_nodes.node(id);
+  if (!old) return no_such_node(id, answer);
+  if (old->incarnation() != down.incarnation())
+    return refuse(answer, errc::conflict,
+                  "node " + to_string(id) + " is incarnation " +
+                      std::to_string(old->incarnation()) + " by now");
+  if (old->state() == pb::NODE_LEFT || old->state() == pb::NODE_JOINING)
+    return refuse(answer, errc::invalid_state,
+                  "node " + to_string(id) + " is " + std::string{node_state_name(old->state())});
+  if (old->state() != pb::NODE_DOWN) {
+    release_vms_of(id, old->removed());
+    pb::Node now = *vms_and_nodes.node(id);
+    now.set_state(pb::NODE_DOWN);
+    if (level() >= drains_level) now.clear_evacuating();
+    if (now.removed()) leave(now);
+    vms_and_nodes.put_node(std::move(now));
+  }
+  show_node(*vms_and_nodes.inventory().find(id), answer);
+}
+
+void node_commands::cordon(const pb::NodeCordon& cordon, pb::Answer& answer) {
+  const node_id id{cordon.node()};
+  const auto old = vms_and_nodes.node(id);
+  if (!old || old->state() == pb::NODE_LEFT) return no_such_node(id, answer);
+  if (old->cordoned() != cordon.cordon()) {
+    pb::Node now = *old;
+    now.set_cordoned(cordon.cordon());
+    if (!cordon.cordon()) now.set_draining(false);
+    // A node that is joining or down shows that, and is cordoned once it is back.
+    if (is_healthy(now)) now.set_state(state_while_there(now));
+    vms_and_nodes.put_node(std::move(now));
+  }
+  show_node(*vms_and_nodes.inventory().find(id), answer);
+}
+
+/// Word of a former life of the node, or of one that is down, is old.
+void node_commands::disk(const pb::NodeDisk& disk, pb::Answer& answer) {
+  const node_id id{disk.node()};
+  const auto old = vms_and_nodes.node(id);
+  if (!old) return no_such_node(id, answer);
+  if (old->incarnation() != disk.incarnation() || !is_healthy(*old))
+    return refuse(answer, errc::conflict,
+                  "node " + to_string(id) + " is not there as incarnation " +
+                      std::to_string(disk.incarnation()));
+  const bool read_only = level() >= read_only_level ? disk.read_only() : old->read_only();
+  if (old->disk_full() != disk.full() || old->read_only() != read_only) {
+    pb::Node now = *old;
+    now.set_disk_full(disk.full());
+    now.set_read_only(read_only);
+    now.set_state(state_while_there(now));
+    vms_and_nodes.put_node(std::move(now));
+  }
+  show_node(*vms_and_nodes.inventory().find(id), answer);
+}
+
+/// A node that stops for a moment wants its VMs to outlive that. Until it registers as its next
+/// life nothing takes the time back that it may have been given: leaders wait for it
+/// (lease_table.hpp).
+void node_commands::lease(const pb::NodeLease& lease, pb::Answer& answer) {
+  constexpr auto longest = limits::planned_lease_max.count();
+  const node_id id{lease.node()};
+  const auto old = vms_and_nodes.node(id);
+  if (!old) return no_such_node(id, answer);
+  if (old->incarnation() != lease.incarnation() || !is_healthy(*old) || old->removed())
+    return refuse(answer, errc::conflict,
+                  "node " + to_string(id) + " is not there as incarnation " +
+                      std::to_string(lease.incarnation()));
+  if (lease.lease_seconds() > longest)
+    return refuse(answer, errc::invalid_argument,
+                  "a lease has at most " + std::to_string(longest) + " s");
+  pb::Node now = *old;
+  now.set_lease_seconds(std::max(old->lease_seconds(), lease.lease_seconds()));
+  now.set_state(pb::NODE_CORDONED);  // until it is back nothing new is placed there
+  vms_and_nodes.put_node(std::move(now));
+  evacuate(*this, id, lease.evacuate());
+  show_node(*vms_and_nodes.inventory().find(id), answer);
+}
+
+/// A removed node that holds no lease has left with the change itself. One that may hold a lease is
+/// draining, and leaves when that has ended: what it still runs is not free before.
+void node_commands::forget_removed(const pb::ConfChange& change) {
+  for (const auto& c : change.changes()) {
+    const auto old = vms_and_nodes.node(node_id{c.node()});
+    if (c.op() != pb::CONF_REMOVE || !old || old->state() == pb::NODE_LEFT) continue;
+    if (old->state() == pb::NODE_DOWN) release_vms_of(node_id{c.node()}, true);
+    pb::Node now = *old;
+    now.set_removed(true);
+    if (old->state() == pb::NODE_DOWN || old->state() == pb::NODE_JOINING)
+      leave(now);
+    else
+      now.set_state(state_while_there(now));
+    vms_and_nodes.put_node(std::move(now));
+  }
+}
+
+/// A configuration change that adds a node brings its address: the node is joining until it
+/// registers. One that has left may come back this way, as a new node.
+void node_commands::learn_address(const pb::ConfChange& change) {
+  pb::NodeAddress who;
+  if (change.context().empty() || !who.ParseFromString(change.context())) return;
+  const node_id id{who.node()};
+  if (!id || who.address().size() > text_max_bytes) return;
+  const auto old = vms_and_nodes.node(id);
+  if (!old && vms_and_nodes.inventory().nodes.size() >= limits::nodes_max) return;
+  pb::Node now;
+  if (old && old->state() != pb::NODE_LEFT) now = *old;
+  const bool other_disk = who.disk() != 0 && (!old || old->disk() != who.disk());
+  const bool other_name = level() >= witness_name_level && !who.name().empty() &&
+                          who.name().size() <= text_max_bytes && who.name() != now.name();
+  if (old && now.address() == who.address() && !now.removed() && !other_disk && !other_name) return;
+  if (other_name) now.set_name(who.name());
+  if (other_disk) replace_disk(old.get(), who.disk(), now);
+  if (level() >= drains_level && now.removed()) {  // it was drained for that
+    now.set_cordoned(false);
+    now.set_draining(false);
+  }
+  now.set_removed(false);
+  if (now.state() == pb::NODE_DRAINING) now.set_state(state_while_there(now));
+  now.set_id(id.value());
+  now.set_address(who.address());
+  vms_and_nodes.put_node(std::move(now));
+}
+
+// ---------------------------------------------------------------- queries
+
+void query_node(const machine::tables& t, const pb::NodeRef& q, const rights& asker,
+                pb::Answer& out) {
+  const auto* n = t.vms_and_nodes.inventory().find(node_id{q.id()});
+  if (n == nullptr)
+    return refuse(out, errc::not_found, "there is no node " + std::to_string(q.id()),
+                  "see `node list`");
+  auto& shown = *out.mutable_nodes()->add_nodes();
+  write_node(*n, shown);
+  leave_out_files(asker, shown);
+  // Copies are not set aside. The node leaves them out, once it knows.
+  const auto is_copy = [&](const pb::KeptFiles& files) {
+    const auto vm = t.vms_and_nodes.owner_of(files.id());
+    if (vm) return copy_on(*vm, n->id) != nullptr;
+    const auto* loose = t.vms_and_nodes.loose_disk_of(files.id());
+    return loose != nullptr && std::ranges::any_of(loose->disk().copies(), [&](const auto& copy) {
+             return copy.node() == n->id.value();
+           });
+  };
+  auto& kept = *shown.mutable_kept();
+  kept.erase(std::remove_if(kept.begin(), kept.end(), is_copy), kept.end());
+}
+
+class node_listing final : public pieces {
+ public:
+  node_listing(const node_tree& nodes, pb::NodeList q, const list_options& options)
+      : pieces(pb::Answer::kNodesFieldNumber, items_of(q.limit())),
+        nodes_(nodes),
+        q_(std::move(q)),
+        see_(options.see),
+        asker_(options.of_asker),
+        from_(q_.after() + (q_.after() != 0 ? 1 : 0)) {}
+
+  bool go_on() override {
+    begin_step();
+    bool more = false;
+    if (from_ == 0 && q_.after() != 0) return false;  // behind the last one that can be
+    nodes_.for_each_from(node_id{from_}, [&](const node_usage& n) {
+      if (may_look()) return add(n);
+      from_ = n.id.value();
+      more = true;
+      return false;
+    });
+    return more;
+  }
+
+ private:
+  bool add(const node_usage& n) {
+    if (!satisfies(n.facts->labels(), q_.labels())) return true;
+    if (q_.names() && !is_own_node_name(n.id.value(), n.facts->name())) return true;
+    show_node(n);
+    const auto bytes = shown_.ByteSizeLong();
+    if (!has_room(bytes)) {
+      out().add_varint(pb::NodeItems::kTruncatedFieldNumber, 1);
+      out().add_varint(pb::NodeItems::kNextFieldNumber, last_);
+      return false;
+    }
+    shown_.SerializeWithCachedSizesToArray(add_item(bytes));
+    last_ = n.id.value();
+    return true;
+  }
+
+  void show_node(const node_usage& n) {
+    if (q_.names()) {
+      shown_.set_id(n.id.value());
+      shown_.set_name(n.facts->name());
+      return;
+    }
+    write_node(n, shown_);
+    leave_out_files(asker_, shown_);
+    name_troubles(shown_);
+    const auto what = condition_of(*n.facts, see_ ? see_(n.id) : node_sight{});
+    shown_.set_condition(std::string{to_string(what)});
+  }
+
+  const node_tree nodes_;
+  const pb::NodeList q_;
+  const eyes see_;
+  const rights asker_;
+  std::uint64_t from_;
+  std::uint64_t last_ = 0;
+  pb::Node shown_;  // scratch
+};
+
+/// Ids that begin with those digits: 3, then 30 to 39, then 300 to 399, ... Else names that nodes
+/// were given.
+class node_names final : public name_listing {
+ public:
+  node_names(const node_tree& nodes, const std::string& prefix)
+      : name_listing(prefix), nodes_(nodes) {}
+
+  bool go_on() override {
+    std::uint64_t low = 0;
+    const auto* end = prefix_.data() + prefix_.size();
+    const auto read = std::from_chars(prefix_.data(), end, low);
+    if (prefix_.empty())
+      offer_from(0, UINT64_MAX);
+    else if (read.ec == std::errc{} && read.ptr == end && low != 0 && prefix_.front() != '0')
+      for (std::uint64_t many = 1;; many *= 10) {
+        if (!offer_from(low, low + std::min(many - 1, UINT64_MAX - low)) || low > UINT64_MAX / 10)
+          break;
+        low *= 10;
+      }
+    else
+      offer_named();
+    return false;
+  }
+
+ private:
+  void offer_named() {
+    nodes_.for_each_from(node_id{0}, [&](const node_usage& n) {
+      const auto& name = n.facts->name();
+      return !is_own_node_name(n.id.value(), name) || !name.starts_with(prefix_) || offer(name);
+    });
+  }
+  /// Bounded by how many there may be. False: there is no room for more, or no node behind them.
+  bool offer_from(std::uint64_t first, std::uint64_t last) {
+    bool more = false;
+    nodes_.for_each_from(node_id{first}, [&](const node_usage& n) {
+      more = true;
+      if (n.id.value() > last) return false;
+      more = offer(to_string(n.id));
+      return more;
+    });
+    return more;
+  }
+
+  const node_tree nodes_;
+};
+
+}  // namespace
+
+void write_node(const node_usage& n, pb::Node& out) {
+  out = *n.facts;
+  to_proto(n.allocated, *out.mutable_allocated());
+}
+
+void learn_members(const at_work& w, const pb::ConfChange& change) {
+  node_commands{w}.learn_address(change);
+  node_commands{w}.forget_removed(change);
+  follow_members(w, change);
+}
+
+void cordon_node(const at_work& w, const pb::NodeCordon& cordon, pb::Answer& answer) {
+  node_commands{w}.cordon(cordon, answer);
+}
+
+const noun& node_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun nodes{
+      .commands = {{c::kNodeRegisterFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::node_register, &node_commands::enroll>},
+                   {c::kNodeDownFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    [](const at_work& w, const c& command, applied_result& out) {
+                      if (command.node_down().node() != 0 || !former_nodes_ended(w, out))
+                        node_commands{w}.down(command.node_down(), *out.answer);
+                    }},
+                   {c::kNodeCordonFieldNumber, 0, proposer::client, room::not_needed,
+                    needs::operator_of_all, run<&c::node_cordon, &node_commands::cordon>},
+                   {c::kNodeDiskFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::node_disk, &node_commands::disk>},
+                   {c::kNodeLeaseFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::node_lease, &node_commands::lease>}},
+      .queries = {{.field = q::kNodeShowFieldNumber,
+                   .needs = needs::any_role_or_itself,
+                   .answer = reply_as_seen<&q::node_show, query_node>},
+                  {.field = q::kNodeListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options& options) -> std::unique_ptr<listing> {
+                     return std::make_unique<node_listing>(t.vms_and_nodes.inventory().nodes,
+                                                           query.node_list(), options);
+                   }}},
+      .names = {{pb::Complete::NODES,
+                 [](const machine::tables& t, const std::string& prefix,
+                    const rights&) -> std::unique_ptr<listing> {
+                   return std::make_unique<node_names>(t.vms_and_nodes.inventory().nodes, prefix);
+                 }}}};
+  return nodes;
+}
+
+}  // namespace blixard::state

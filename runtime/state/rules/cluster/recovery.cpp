@@ -1,0 +1,256 @@
+// The state of one cluster as the beginning of another: of what is left where a majority is lost,
+// or of a backup.
+//
+// The former cluster may have gone on behind this state. What it did then is not known:
+//   - Which numbers it gave out. None may come again: not that of a VM, by which nodes know its
+//     folder; not its generation, by which they know a run; not a log index, which is the version
+//     of a key that somebody may still hold. So all three begin anew (recovery.hpp).
+//   - Where it started which VM. So no node gets a lease before all of the former ones have ended:
+//     the leader counts them as that of one more node, whose number is 0 (lease_table.hpp).
+//   - Which of its members come back. Where it was `recover` they must not go on. So a label names
+//     the cluster that they were of, until they register with this one.
+#include <algorithm>
+#include <cstdlib>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/faults/injected_access_bugs.hpp"
+#include "runtime/base/faults/injected_recovery_bugs.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/enrollment.hpp"
+#include "runtime/state/rules/cluster/event_record.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/recovery.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr const char* former_nodes = "former nodes";    // among the cluster's settings
+constexpr const char* ended_cluster = "ended cluster";  // the label, with the id
+
+class founder : at_work {
+ public:
+  founder(const at_work& w, const founding& how) : at_work(w), how_(how) {}
+
+  void run() {
+    // Nobody with an older program is left. First, since it says what binds a VM to a lost node.
+    if (level() < limits::level) vms_and_nodes.set_level(limits::level);
+    for (const vm_id id : all_vms()) vms_and_nodes.put_vm(known_by_itself(*vms_and_nodes.vm(id)));
+    doubt_loose_disks();
+    hold_trash();
+    if (!how_.keeps_directory) forget_hosts(*this);
+    for (const node_id id : all_nodes()) {
+      name_removals(id);
+      name_end(id);
+      if (id == how_.member)
+        admit(id);
+      else
+        remove(id);
+    }
+  }
+
+ private:
+  [[nodiscard]] std::vector<vm_id> all_vms() const {
+    std::vector<vm_id> out;
+    vms_and_nodes.vms().for_each([&](const vm_item& i) { out.push_back(i.id); });
+    return out;
+  }
+  [[nodiscard]] std::vector<node_id> all_nodes() const {
+    std::vector<node_id> out;
+    vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) { out.push_back(n.id); });
+    return out;
+  }
+
+  /// VMs of the first release have ids that are made of the cluster's, which is another one now.
+  [[nodiscard]] pb::Vm known_by_itself(pb::Vm vm) const {
+    adopt_disks(vm);
+    name_files(vm, how_.former);
+    vm.clear_placed_index();  // the former cluster may have had it elsewhere since
+    vm.clear_left_behind();
+    if (!vm.joining().empty()) note(vm, now(), reason::GETS_NO_DISK);
+    vm.clear_joining();
+    vm.clear_verifying();  // which copy is to count may be another question by now
+    if (vm.has_trashing()) vm.mutable_trashing()->set_held(true);
+    forget_memory(vm);
+    lift_job(vm, now());  // somebody may have done so behind this state
+    compare_copies(vm);
+    // Where the log goes on whole, an end that the node saw and could not tell still counts.
+    const bool is_whole = how_.keeps_directory && node_id{vm.node()} == how_.member;
+    if (!is_whole) vm.set_generation(first_number(vm.generation(), how_.unix_ms));
+    return vm;
+  }
+
+  /// Saved memory belongs to a stay. A VM that waited with it for its node looks for any.
+  void forget_memory(pb::Vm& vm) const {
+    const bool waited = is_suspended(vm) && !is_to_be_suspended(vm);
+    lose_memory(vm, now(), words::make_reason(reason::CLUSTER_IS_NEW));
+    if (!waited) return;
+    leave_files(vm, false);
+    vm.set_node(0);
+    vm.clear_why();
+    enter(vm, now(), pb::PHASE_PENDING);
+  }
+
+  /// Which copy of a disk has become the newest since is not known here: they show it themselves
+  /// (runtime/disks/replication), once all of their nodes are there.
+  void compare_copies(pb::Vm& vm) const {
+    if (!is_copied(vm)) return;
+    doubt_copies(vm, first_number(vm.copies_generation(), how_.unix_ms));
+    const bool is_up = vm.desired() != pb::DESIRED_STOPPED && vm.desired() != pb::DESIRED_DELETED;
+    if (node_id{vm.node()} != how_.member || vm.disks(0).copies_size() < 2 || !is_up) return;
+    leave_files(vm, false);
+    vm.set_node(0);
+    vm.set_pid(0);
+    enter(vm, now(), pb::PHASE_PENDING);
+  }
+
+  /// So it is with disks that no VM has: the next one that gets them finds out.
+  void doubt_loose_disks() const {
+    std::vector<pb::NamedDisk> all;
+    vms_and_nodes.loose_disks().items().for_each(
+        [&](const disk_table::item& i) { all.push_back(*i.message); });
+    for (auto& disk : all) {
+      disk.set_open(true);
+      disk.set_node(0);
+      disk.clear_waits_for();
+      disk.set_doubted(disk.disk().copies_size() > 1);
+      disk.set_generation(first_number(disk.generation(), how_.unix_ms));
+      vms_and_nodes.put_disk(std::move(disk));
+    }
+  }
+
+  /// The former cluster may have taken a VM back, and used it since: none goes by itself.
+  void hold_trash() {
+    auto& trash = std::get<trash_table>(tables.all);
+    std::vector<pb::DeletedVm> all;
+    trash.items().for_each([&](const trash_table::item& i) { all.push_back(*i.message); });
+    for (auto& deleted : all) {
+      *deleted.mutable_vm() = known_by_itself(deleted.vm());
+      trash.put(std::move(deleted));
+    }
+    for (const node_id id : all_nodes()) {
+      pb::Node node = *vms_and_nodes.node(id);
+      if (node.trash().empty()) continue;
+      list_trash(tables, node);
+      vms_and_nodes.put_node(std::move(node));
+    }
+  }
+
+  void name_removals(node_id id) {
+    const auto old = vms_and_nodes.node(id);
+    if (old->removals().empty()) return;
+    pb::Node now = *old;
+    for (auto& file : *now.mutable_removals()) file = id_of_removal(file, how_.former);
+    vms_and_nodes.put_node(std::move(now));
+  }
+
+  void name_end(node_id id) {
+    pb::Node now = *vms_and_nodes.node(id);
+    const auto of = [](const pb::Label& l) { return l.key() == ended_cluster; };
+    auto& labels = *now.mutable_labels();
+    const bool was_member = id != how_.member && !now.removed() && now.state() != pb::NODE_LEFT;
+    if (!how_.keeps_directory || was_member)
+      labels.erase(std::remove_if(labels.begin(), labels.end(), of), labels.end());
+    if (how_.keeps_directory && was_member) {
+      auto& end = *labels.Add();
+      end.set_key(ended_cluster);
+      end.set_value(hex_digits(how_.former.value()));
+    }
+    vms_and_nodes.put_node(std::move(now));
+  }
+
+  /// It may have been removed: from a later state of the former cluster, or once.
+  void admit(node_id id) {
+    const auto old = vms_and_nodes.node(id);
+    if (!old->removed() && old->state() != pb::NODE_LEFT) return;
+    pb::NodeAddress who;
+    who.set_node(id.value());
+    who.set_address(old->address());
+    pb::ConfChange change;
+    change.set_context(who.SerializeAsString());
+    learn_members(*this, change);
+  }
+
+  /// As by `cluster remove`: it has left once its lease has surely ended, and its VMs are free.
+  void remove(node_id id) {
+    if (how_.others_are_off || planted(founding_bug::former_leases_forgotten)) {
+      pb::Node down = *vms_and_nodes.node(id);
+      down.set_state(pb::NODE_DOWN);
+      vms_and_nodes.put_node(std::move(down));
+    }
+    pb::ConfChange change;
+    auto& one = *change.add_changes();
+    one.set_op(pb::CONF_REMOVE);
+    one.set_node(id.value());
+    learn_members(*this, change);
+  }
+
+  const founding how_;
+};
+
+}  // namespace
+
+void machine::begin_cluster(const founding& how) {
+  auto& t = *t_;
+  const auto begin = [&](std::uint64_t known) {
+    if (planted(founding_bug::numbers_by_state)) return known + founding_gap;
+    return first_number(known, how.unix_ms);
+  };
+  const auto last = t.applied;
+  t.applied = log_index{begin(t.applied.value())};
+  t.applied_term = t.applied_term.next();
+  if (!planted(founding_bug::vm_numbers_again)) t.next_vm_id = begin(t.next_vm_id);
+  t.who.Clear();
+  t.time_ms = how.unix_ms;
+  if (planted(rights_bug::events_not_in_backup)) std::get<event_table>(t.all) = {};
+  changes made;
+  t.vms_and_nodes.begin(t.applied, &made);
+  founder{at_work{t}, how}.run();
+  t.vms_and_nodes.begin(t.applied, nullptr);
+  note(at_work{t}, {"cluster", {}, {}, how.member.value()},
+       make_reason(how.keeps_directory ? reason::CLUSTER_RECOVERED : reason::CLUSTER_RESTORED,
+                   {how.member.value(), last.value()}));
+  end_all_runs(at_work{t});
+  follow_policies(at_work{t});
+  end_all_jobs(at_work{t});
+  follow_tasks(at_work{t}, false);
+  record_events(t, 0);
+  pb::ClusterSettings others;
+  others.set_name(former_nodes);
+  if (!how.others_are_off && !planted(founding_bug::unknown_leases_forgotten))
+    std::get<settings_table>(t.all).put(std::move(others));
+}
+
+bool machine::former_nodes_may_run() const {
+  return std::get<settings_table>(t_->all).find(former_nodes) != nullptr;
+}
+
+std::vector<blixard::cluster_id> ended_clusters(const inventory& now) {
+  std::vector<blixard::cluster_id> out;
+  now.nodes.for_each([&](const node_usage& n) {
+    if (!n.facts->removed() && n.facts->state() != pb::NODE_LEFT) return;
+    for (const auto& l : n.facts->labels())
+      if (const cluster_id id{std::strtoull(l.value().c_str(), nullptr, 16)};
+          l.key() == ended_cluster && std::ranges::find(out, id) == out.end())
+        out.push_back(id);
+  });
+  return out;
+}
+
+bool former_nodes_ended(const at_work& w, applied_result& out) {
+  if (!std::get<settings_table>(w.tables.all).erase(former_nodes)) return false;
+  out.answer->mutable_done();
+  return true;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,407 @@
+// See required_permissions.hpp.
+#include "runtime/state/tables/required_permissions.hpp"
+
+#include <algorithm>
+#include <string>
+
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/warm.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+std::string_view tenant_of(const pb::Image& image) noexcept {
+  if (image.has_source()) return tenant_or_default(image.source().tenant());
+  return image.tenant().empty() ? everywhere : image.tenant();
+}
+
+bool sees(const rights& asker, const pb::Image& image) noexcept {
+  const auto tenant = tenant_of(image);
+  return tenant == everywhere ? asker.somewhere() != pb::ROLE_NONE : asker.sees(tenant);
+}
+
+bool is_open_to(const pb::Network& network, std::string_view tenant) noexcept {
+  if (network.tenants().empty()) return network.name() == default_network;
+  return std::ranges::any_of(network.tenants(),
+                             [&](const auto& one) { return one == tenant || one == everywhere; });
+}
+
+std::optional<pb::Network> as_seen(const rights& asker, pb::Network network) {
+  if (asker.sees(everywhere) || (network.tenants().empty() && network.name() == default_network))
+    return network;
+  auto& tenants = *network.mutable_tenants();
+  const auto is_hidden = [&](const std::string& one) {
+    return one != everywhere && !asker.sees(one);
+  };
+  tenants.erase(std::remove_if(tenants.begin(), tenants.end(), is_hidden), tenants.end());
+  return tenants.empty() ? std::nullopt : std::optional{std::move(network)};
+}
+
+bool has_secrets(const pb::Vm& vm) noexcept {
+  const auto& first = vm.spec().first_boot();
+  return !vm.spec().process().env().empty() || !vm.next().process().env().empty() ||
+         !first.user_data().empty() || !first.password_hash().empty();
+}
+
+void leave_out_secrets(pb::Vm& vm) {
+  auto& spec = *vm.mutable_spec();
+  if (spec.has_process()) spec.mutable_process()->clear_env();
+  if (vm.next().has_process()) vm.mutable_next()->mutable_process()->clear_env();
+  if (!spec.has_first_boot()) return;
+  spec.mutable_first_boot()->clear_user_data();
+  spec.mutable_first_boot()->clear_password_hash();
+}
+
+void leave_out_files(const rights& asker, pb::Node& node) {
+  node.clear_trash();  // `trash list` has it
+  if (asker.sees(everywhere)) return;
+  auto& kept = *node.mutable_kept();
+  const auto is_hidden = [&](const pb::KeptFiles& files) {
+    return !asker.sees(tenant_or_default(files.tenant()));
+  };
+  kept.erase(std::remove_if(kept.begin(), kept.end(), is_hidden), kept.end());
+}
+
+}  // namespace blixard::state
+
+namespace blixard::state::needs {
+namespace {
+
+constexpr std::uint32_t first_free_port = 1024;
+constexpr std::uint32_t usual_priority = 500;
+
+/// What a person has typed, and in which tenant.
+struct typed_command {
+  std::string_view words;
+  std::string_view tenant = {};
+};
+
+std::string_view action_text(pb::VmActionKind action) {
+  if (action == pb::VM_START) return "`vm start`";
+  if (action == pb::VM_STOP) return "`vm stop`";
+  if (action == pb::VM_RESTART) return "`vm restart`";
+  if (action == pb::VM_PAUSE) return "`vm pause`";
+  if (action == pb::VM_SUSPEND) return "`vm suspend`";
+  return action == pb::VM_RESUME ? "`vm resume`" : "`vm delete`";
+}
+
+typed_command of_a_tenant(const pb::Command& c) {
+  if (c.has_vm_action()) return {action_text(c.vm_action().action()), c.vm_action().tenant()};
+  if (c.has_vm_move()) return {"`vm move`", c.vm_move().tenant()};
+  if (c.has_disk_create()) return {"`disk create`", c.disk_create().tenant()};
+  if (c.has_disk_attach()) return {"`disk attach`", c.disk_attach().tenant()};
+  if (c.has_disk_detach()) return {"`disk detach`", c.disk_detach().tenant()};
+  if (c.has_disk_set()) return {"`disk set`", c.disk_set().tenant()};
+  if (c.has_disk_delete()) return {"`disk delete`", c.disk_delete().tenant()};
+  if (c.has_disk_verify()) return {"`disk verify`", c.disk_verify().tenant()};
+  if (c.has_trash_delete()) return {"`trash delete`", c.trash_delete().tenant()};
+  if (c.has_snapshot_restore()) return {"`snapshot restore`", c.snapshot_restore().tenant()};
+  if (c.has_rule_create()) return {"`rule create`", c.rule_create().to_tenant()};
+  return {"this command", everywhere};
+}
+
+std::string_view action_text(const pb::Command& c) {
+  if (c.has_node_cordon()) return c.node_cordon().cordon() ? "`node cordon`" : "`node uncordon`";
+  if (c.has_node_drain()) return "`node drain`";
+  if (c.has_disk_remove()) return "`disk delete ID`";
+  if (c.has_quota_set()) return "`quota set`";
+  if (c.has_quota_delete()) return "`quota delete`";
+  if (c.has_cluster_set()) return "`cluster set`";
+  if (c.has_network_create()) return "`network create`";
+  if (c.has_network_set()) return "`network set`";
+  return c.has_network_delete() ? "`network delete`" : "this command";
+}
+
+/// These act or read as the node's user, who can read its key.
+void of_the_host(const pb::VmSpec& spec, judge& j) {
+  const auto takes_admin = [&](bool is_asked, std::string_view what) {
+    if (is_asked) j.takes(pb::ROLE_ADMIN, everywhere, what);
+  };
+  takes_admin(!spec.process().argv().empty(), "--command");
+  takes_admin(!spec.process().env().empty(), "--env");
+  takes_admin(spec.backend() == pb::BACKEND_PROCESS, "--backend process");
+  takes_admin(!spec.qemu().kernel().empty(), "--kernel");
+  takes_admin(!spec.qemu().initrd().empty(), "--initrd");
+  takes_admin(!spec.qemu().disk_image().empty() || !spec.qemu().backing_images().empty(),
+              "--disk-image");
+}
+
+/// What one tenant has, another one cannot have.
+void of_everybody(const pb::VmSpec& spec, judge& j) {
+  const auto takes_operator = [&](bool is_asked, std::string_view what) {
+    if (is_asked) j.takes(pb::ROLE_OPERATOR, everywhere, what);
+  };
+  const auto is_low = [](const pb::PortForward& p) { return p.host() < first_free_port; };
+  takes_operator(!spec.publish().empty(), "--publish");
+  takes_operator(std::ranges::any_of(spec.ports(), is_low), "--port below 1024");
+  takes_operator(!spec.devices().empty(), "--device");
+  takes_operator(spec.priority() > usual_priority, "--priority above 500");
+}
+
+void on_network(const tables& t, const std::string& name, std::string_view tenant, judge& j) {
+  const std::string_view shown = name.empty() ? default_network : name;
+  const auto* network = std::get<network_table>(t.all).find(shown);
+  const bool is_open = network != nullptr ? is_open_to(*network, tenant) : shown == default_network;
+  if (is_open || j.has().in(everywhere) == pb::ROLE_ADMIN) return;
+  if (bridge_itself(name)) return j.takes(pb::ROLE_ADMIN, everywhere, "--network bridge:...");
+  j.refuse(make_error(errc::permission_denied,
+                      "there is no network " + quote(shown) + " that is open to tenant " +
+                          quote(tenant) + ", and any other takes an admin of all tenants",
+                      "an admin of '*' can open one to the tenant: see `help network set`"));
+}
+
+/// How the hardware addresses begin that the cluster gives to VMs on a LAN.
+constexpr std::string_view drawn_for_lans = "\x02\xbc";
+
+/// A chosen address may be that of any machine of that LAN, also of its router.
+void with_mac_on(const tables& t, const std::string& name, judge& j) {
+  const auto network = network_of(t, name.empty() ? default_network : name);
+  if (network && !network->bridge().empty())
+    j.takes(pb::ROLE_OPERATOR, everywhere, "--mac on a LAN");
+}
+
+using nic_specs = google::protobuf::RepeatedPtrField<pb::NicSpec>;
+
+bool has_chosen_mac(const nic_specs& nics) {
+  return std::ranges::any_of(nics, [](const auto& nic) { return !nic.mac().empty(); });
+}
+
+/// What `vm set` changes: those of its next start.
+const nic_specs& nics_to_come(const pb::Vm& vm) {
+  return vm.next().nic_specs().empty() ? vm.spec().nics() : vm.next().nic_specs();
+}
+
+void vm_is_seen(std::string_view tenant, const std::string& name, judge& j) {
+  if (j.has().sees(tenant_or_default(tenant))) return;
+  pb::Answer none;
+  no_such_vm(none, tenant_or_default(tenant), name);
+  j.refuse(make_error(errc::not_found, none.message(), none.hint()));
+}
+
+void adds_image(std::string_view tenant, judge& j) {
+  if (tenant != everywhere) return j.takes(pb::ROLE_OPERATOR, tenant, "`image add`");
+  j.takes(pb::ROLE_OPERATOR, everywhere, "`image add` without --tenant");
+}
+
+}  // namespace
+
+// ---------------------------------------------------------------- commands
+
+void a_node(const tables& /*t*/, const pb::Command& /*c*/, judge& /*j*/) {}
+void the_door(const tables& /*t*/, const pb::Command& /*c*/, judge& /*j*/) {}
+
+void its_operator(const tables& /*t*/, const pb::Command& c, judge& j) {
+  const auto typed = of_a_tenant(c);
+  j.takes(pb::ROLE_OPERATOR, tenant_or_default(typed.tenant), typed.words);
+}
+
+void operator_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
+  j.takes(pb::ROLE_OPERATOR, everywhere, action_text(c));
+}
+
+void admin_of_all(const tables& /*t*/, const pb::Command& c, judge& j) {
+  j.takes(pb::ROLE_ADMIN, everywhere, action_text(c));
+}
+
+void vm_create(const tables& t, const pb::Command& c, judge& j) {
+  const auto& create = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
+  const auto& spec = create.spec();
+  const auto tenant = tenant_or_default(spec.tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "`vm create`");
+  of_the_host(spec, j);
+  of_everybody(spec, j);
+  // A clone boots the host's files that its source did, which an admin has given to that tenant.
+  const auto* image = std::get<image_table>(t.all).find(spec.image());
+  if (image != nullptr && sees(j.has(), *image) && tenant_of(*image) != tenant &&
+      !(image->source().kernel().empty() && image->source().initrd().empty()))
+    j.takes(pb::ROLE_ADMIN, everywhere, "a clone of another tenant's VM with --kernel");
+  const auto cards = cards_of(spec, image);
+  if (cards.empty()) on_network(t, {}, tenant, j);
+  for (const auto& nic : cards) {
+    on_network(t, nic.network(), tenant, j);
+    if (!nic.mac().empty()) with_mac_on(t, nic.network(), j);
+  }
+  for (const auto& had : create.restored().nics())
+    if (!had.mac().starts_with(drawn_for_lans)) with_mac_on(t, had.network(), j);
+}
+
+void vm_undelete(const tables& t, const pb::Command& c, judge& j) {
+  const auto tenant = tenant_or_default(c.vm_undelete().which().tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "`vm undelete`");
+  pb::Answer none;
+  const auto* deleted = find_deleted(t, c.vm_undelete().which(), none);
+  if (deleted == nullptr || deleted->vm().trashing().by() == name_of(j.who())) return;
+  const auto& spec = deleted->vm().spec();
+  of_the_host(spec, j);
+  of_everybody(spec, j);
+  for (const auto& nic : deleted->vm().nics()) on_network(t, nic.network(), tenant, j);
+}
+
+void vm_set(const tables& t, const pb::Command& c, judge& j) {
+  const auto& request = c.vm_set();
+  const auto tenant = tenant_or_default(request.tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "`vm set`");
+  of_the_host(request.spec(), j);
+  if (!request.without().process().env().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "--env");
+  of_everybody(request.spec(), j);
+  const auto vm = t.vms_and_nodes.vm(tenant, request.name());
+  const auto& check = request.spec().health();
+  if (vm && !vm->spec().process().argv().empty() && (check.port() != 0 || !check.path().empty()))
+    j.takes(pb::ROLE_ADMIN, everywhere, "--health of a process of the host");
+  if (vm && has_chosen_mac(request.spec().nics()))
+    for (const auto& nic : nics_to_come(*vm)) with_mac_on(t, nic.network(), j);
+  const auto& fields = request.fields();
+  if (!vm || std::ranges::find(fields, std::uint32_t{pb::VmSpec::kNicsFieldNumber}) == fields.end())
+    return;
+  const auto comes_to = [&](const std::string& network) {
+    const auto name = network.empty() ? default_network : network;
+    if (std::ranges::none_of(vm->nics(), [&](const pb::Nic& has) { return has.network() == name; }))
+      on_network(t, network, tenant, j);
+  };
+  if (request.spec().nics().empty()) comes_to({});
+  for (const auto& nic : request.spec().nics()) {
+    comes_to(nic.network());
+    if (has_chosen_mac(request.spec().nics()) || has_chosen_mac(nics_to_come(*vm)))  // goes along
+      with_mac_on(t, nic.network(), j);
+  }
+}
+
+/// Its node has made the files for somebody, whose rights may have ended meanwhile.
+void image_add(const tables& /*t*/, const pb::Command& c, judge& j) {
+  const auto& image = c.image_add().image();
+  if (image.has_source()) return j.takes(pb::ROLE_OPERATOR, tenant_of(image), "`snapshot create`");
+  adds_image(tenant_of(image), j);
+}
+
+void image_delete(const tables& t, const pb::Command& c, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, "`image delete`");
+  const auto* image = std::get<image_table>(t.all).find(c.image_delete());
+  if (image != nullptr && sees(j.has(), *image))
+    j.takes(pb::ROLE_OPERATOR, tenant_of(*image), "`image delete`");
+}
+
+void rule_delete(const tables& t, const pb::Command& c, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, "`rule delete`");
+  const auto* rule = std::get<rule_table>(t.all).find(c.rule_delete());
+  if (rule != nullptr && j.has().sees(rule->to_tenant()))
+    j.takes(pb::ROLE_OPERATOR, rule->to_tenant(), "`rule delete`");
+}
+
+// ---------------------------------------------------------------- queries
+
+void the_door(const tables& /*t*/, const pb::Query& /*q*/, judge& /*j*/) {}
+void nothing(const tables& /*t*/, const pb::Query& /*q*/, judge& /*j*/) {}
+
+void any_role(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
+  j.takes_somewhere(pb::ROLE_VIEWER, "reading");
+}
+
+void any_role_or_itself(const tables& t, const pb::Query& q, judge& j) {
+  const bool is_itself = q.has_cluster_status() || q.node_show().id() == j.who().node();
+  if (!j.who().outside() || !is_itself) any_role(t, q, j);
+}
+
+void sees_vm(const tables& t, const pb::Query& q, judge& j) {
+  any_role(t, q, j);
+  const auto names = [&](const auto& part) { vm_is_seen(part.tenant(), part.name(), j); };
+  if (q.has_vm_show()) return names(q.vm_show());
+  if (q.has_vm_explain()) return names(q.vm_explain());
+  if (q.has_move_plan()) return names(q.move_plan());
+  if (q.has_vm_logs()) return names(q.vm_logs());
+  if (q.has_vm_left_logs()) return names(q.vm_left_logs());
+  if (q.has_vm_figures()) return names(q.vm_figures());
+  if (q.has_console_read()) return names(q.console_read());
+  if (q.has_console_write()) return names(q.console_write());
+  if (q.has_guest_exec()) return names(q.guest_exec());
+  if (q.has_guest_file()) return names(q.guest_file());
+  if (q.has_screen()) return names(q.screen());
+  const auto& way = q.vm_reach();
+  names(way);
+  // Of two that are not there the first is named.
+  if (t.vms_and_nodes.vm(tenant_or_default(way.tenant()), way.name()))
+    vm_is_seen(way.to_tenant().empty() ? way.tenant() : way.to_tenant(), way.to(), j);
+}
+
+void console_write(const tables& t, const pb::Query& q, judge& j) {
+  sees_vm(t, q, j);
+  // VNC knows no looking without typing: who may only look gets pictures.
+  if (q.has_screen() && q.screen().step() == pb::ScreenCall::PICTURE) return;
+  if (q.has_screen())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.screen().tenant()), "a live screen");
+  // No agent runs anything on the host.
+  if (q.has_guest_exec())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_exec().tenant()),
+                   "running a command in a guest");
+  if (q.has_guest_file())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(q.guest_file().tenant()), "`vm copy`");
+  const auto tenant = tenant_or_default(q.console_write().tenant());
+  j.takes(pb::ROLE_OPERATOR, tenant, "typing on a console");
+  const auto vm = t.vms_and_nodes.vm(tenant, q.console_write().name());
+  if (vm && !vm->spec().process().argv().empty())
+    j.takes(pb::ROLE_ADMIN, everywhere, "typing to a process of the host");
+}
+
+void admin_of_all(const tables& /*t*/, const pb::Query& q, judge& j) {
+  j.takes(pb::ROLE_ADMIN, everywhere, q.has_backup() ? "`cluster backup`" : "`cluster rekey`");
+}
+
+void any_operator(const tables& /*t*/, const pb::Query& q, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, q.has_trial() ? "trying a change" : "work with images");
+}
+
+void job_start(const tables& /*t*/, const pb::Query& q, judge& j) {
+  const auto& job = q.job_start();
+  if (job.has_snapshot())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(job.snapshot().tenant()),
+                   job.snapshot().name().empty() ? "`backup create`" : "`snapshot create`");
+  if (const auto& back = job.restore(); job.has_restore()) {
+    j.takes(pb::ROLE_OPERATOR, tenant_or_default(back.tenant()),
+            back.has_test() ? "`backup test`" : "`backup restore`");
+    if (back.has_from()) j.takes(pb::ROLE_ADMIN, everywhere, "--from");
+    return;
+  }
+  const auto& image = job.image();
+  adds_image(image.tenant().empty() ? everywhere : image.tenant(), j);
+  if (!image.path().empty()) j.takes(pb::ROLE_ADMIN, everywhere, "`image add --on-node`");
+  if (!image.url().empty()) j.takes(pb::ROLE_OPERATOR, everywhere, "`image add URL`");
+}
+
+/// Who knows a hash does not have the file by that. Those of backups are their jobs'.
+void file_read(const tables& t, const pb::Query& q, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, "reading the file of an image");
+  const auto& hash = q.file_read().hash();
+  if (j.has().changes(everywhere) || hash.size() != sha256::bytes) return;
+  bool may = false;
+  std::get<image_table>(t.all).items().for_each([&](const image_table::item& i) {
+    const auto tenant = tenant_of(*i.message);
+    may = may || ((tenant == everywhere || j.has().changes(tenant)) &&
+                  std::ranges::any_of(i.message->files(),
+                                      [&](const pb::ImageFile& f) { return f.hash() == hash; }));
+  });
+  if (!may) j.takes(pb::ROLE_OPERATOR, everywhere, "reading a file that no image of yours has");
+}
+
+void store_errand(const tables& /*t*/, const pb::Query& q, judge& j) {
+  const auto& errand = q.store_errand();
+  if (errand.has_target() || errand.has_contact())
+    return j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups");
+  if (errand.has_remove())
+    return j.takes(pb::ROLE_ADMIN, tenant_or_default(errand.remove().tenant()), "`backup delete`");
+  const auto& list = errand.list();
+  const bool is_of_all = list.tenant().empty() && list.vm().empty();
+  if (is_of_all) return j.takes_somewhere(pb::ROLE_VIEWER, "`backup list`");
+  j.takes(pb::ROLE_VIEWER, tenant_or_default(list.tenant()), "`backup list`");
+}
+
+void host_certificate(const tables& /*t*/, const pb::Query& /*q*/, judge& j) {
+  const auto& who = j.who();
+  const bool is_invited = !who.token().empty() && who.name().empty();
+  if (is_invited || (who.node() != 0 && j.has().in(everywhere) == pb::ROLE_ADMIN)) return;
+  j.refuse(make_error(errc::permission_denied, "only a host with an invitation gets a certificate",
+                      "an admin of '*' can: node invite"));
+}
+
+}  // namespace blixard::state::needs

@@ -1,0 +1,121 @@
+// What an administrator has set for the whole cluster.
+#include "runtime/state/rules/cluster/settings.hpp"
+
+#include <vector>
+
+#include "messages/failover.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::string_view the_cluster = "cluster";
+
+bool may_set_failover(const at_work& w, std::uint32_t seconds, pb::Answer& answer) {
+  constexpr auto least = limits::failover_after.count();
+  constexpr auto most = limits::failover_after_max.count();
+  if (w.level() < failover_level) {
+    refuse(answer, errc::unsupported, "a node of the cluster has an older program",
+           "update it: `cluster status` names it");
+  } else if (seconds < least || seconds > most) {
+    refuse(answer, errc::invalid_argument,
+           std::to_string(seconds) + " s is out of range: it must be " + std::to_string(least) +
+               " to " + std::to_string(most) + " s");
+  } else {
+    return true;
+  }
+  return false;
+}
+
+bool may_set_drains(const pb::ClusterSettings& wanted, pb::Answer& answer) {
+  if (moves_at_once(wanted) == 0 || moves_at_once(wanted) > moves_at_once_max)
+    refuse(answer, errc::invalid_argument,
+           "--moves-at-once must be from 1 to " + std::to_string(moves_at_once_max));
+  else if (shutdown_drain_seconds(wanted) > shutdown_drain_max_seconds)
+    refuse(answer, errc::invalid_argument,
+           "--shutdown-drain must be at most " + std::to_string(shutdown_drain_max_seconds / 60) +
+               "m");
+  return answer.error() == 0;
+}
+
+/// Shorter ones hold for a node once it says that it holds none of the longer ones (nodes.cpp).
+void lengthen_leases(const at_work& w) {
+  const auto seconds = usual_lease_seconds(w.tables);
+  std::vector<node_ptr> shorter;
+  w.vms_and_nodes.inventory().nodes.for_each([&](const node_usage& n) {
+    if (n.facts->lease_seconds() < seconds) shorter.push_back(n.facts);
+  });
+  for (const auto& node : shorter) {
+    pb::Node next = *node;
+    next.set_lease_seconds(seconds);
+    w.vms_and_nodes.put_node(std::move(next));
+  }
+}
+
+void set_settings(const at_work& w, const pb::ClusterSettings& wanted, pb::Answer& answer) {
+  const auto voters = wanted.voters();
+  if (wanted.has_voters() && (voters % 2 == 0 || voters > limits::voters_max))
+    return refuse(
+        answer, errc::invalid_argument,
+        std::to_string(voters) + " voters: an odd number up to " +
+            std::to_string(limits::voters_max) + " is needed",
+        w.worded("an even number of voters tolerates no more failures than one voter fewer",
+                 "of an even number no more may fail than of one less"));
+  const auto failover = wanted.failover_after_seconds();
+  if (wanted.has_failover_after_seconds() && !may_set_failover(w, failover, answer)) return;
+  if (w.level() >= drains_level && !may_set_drains(wanted, answer)) return;
+  auto& table = std::get<settings_table>(w.tables.all);
+  const auto* old = table.find(the_cluster);
+  pb::ClusterSettings now = old == nullptr ? pb::ClusterSettings{} : *old;
+  const auto highest_host = now.highest_host();
+  now.MergeFrom(wanted);
+  if (w.level() >= rights_level) now.set_highest_host(highest_host);
+  now.set_name(the_cluster.data(), the_cluster.size());
+  table.put(std::move(now));
+  if (wanted.has_failover_after_seconds()) lengthen_leases(w);
+  answer.mutable_done();
+}
+
+}  // namespace
+
+const pb::ClusterSettings& settings_of(const machine::tables& t) {
+  const auto* all = std::get<settings_table>(t.all).find(the_cluster);
+  return all == nullptr ? pb::ClusterSettings::default_instance() : *all;
+}
+
+std::uint32_t usual_lease_seconds(const machine::tables& t) {
+  const auto* all = std::get<settings_table>(t.all).find(the_cluster);
+  const auto failover = all == nullptr ? 0 : all->failover_after_seconds();
+  return failover <= limits::failover_after.count() ? 0 : limits::lease_for(failover);
+}
+
+const pb::ClusterSettings& machine::settings() const { return settings_of(*t_); }
+
+std::uint32_t machine::usual_lease_seconds() const { return state::usual_lease_seconds(*t_); }
+
+std::uint32_t machine::failover_after_seconds() const {
+  const auto* all = std::get<settings_table>(t_->all).find(the_cluster);
+  return all != nullptr && all->has_failover_after_seconds()
+             ? all->failover_after_seconds()
+             : static_cast<std::uint32_t>(limits::failover_after.count());
+}
+
+std::uint32_t machine::voters_wanted() const {
+  const auto* all = std::get<settings_table>(t_->all).find(the_cluster);
+  return all != nullptr && all->has_voters() ? all->voters() : limits::voters_usual;
+}
+
+const noun& settings_noun() {
+  using c = pb::Command;
+  static const noun settings{
+      .commands = {{c::kClusterSetFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::admin_of_all, run<&c::cluster_set, set_settings>}}};
+  return settings;
+}
+
+}  // namespace blixard::state

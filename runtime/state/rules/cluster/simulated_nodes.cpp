@@ -1,0 +1,145 @@
+// See simulated_nodes.hpp.
+#include "runtime/state/rules/cluster/simulated_nodes.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/network_status.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// The copy on that node has caught up.
+void make_good(pb::Vm& vm, std::uint64_t node) {
+  for (auto& disk : *vm.mutable_disks())
+    for (auto& copy : *disk.mutable_copies())
+      if (copy.node() == node) copy.set_state(pb::Disk::COPY_IN_SYNC);
+}
+
+}  // namespace
+
+pb::Decision plan_of_start(const inventory& in, const pb::Vm& vm, plan_options options) {
+  const auto homes = homes_of(vm, in);
+  options.avoid = gave_up(vm);
+  options.homes = homes;
+  options.resident = seat_of(vm);
+  auto out = plan(in, vm.spec(), options);
+  if (out.node() != 0 || !vm.outgrown()) return out;
+  // One that has outgrown its node is better as it was than nowhere (vm_set.hpp).
+  auto as_it_was = plan(in, as_it_runs_here(vm).spec(), options);
+  return as_it_was.node() != 0 ? as_it_was : out;
+}
+
+void rehearsal::add(node_id id, const pb::WhatIf::NewNode& wanted) {
+  pb::Node node;
+  node.set_id(id.value());
+  node.set_state(pb::NODE_READY);
+  node.set_incarnation(1);
+  node.add_backends(pb::BACKEND_QEMU);
+  node.add_backends(pb::BACKEND_PROCESS);
+  nodes().nodes.for_each([&](const node_usage& n) {  // it is like the newest node
+    if (!n.facts->has_qemu() || n.facts->removed()) return;
+    *node.mutable_qemu() = n.facts->qemu();
+    node.set_accelerator(n.facts->accelerator());
+    set_reach(node, reach_of(*n.facts));
+  });
+  auto disk_bytes = wanted.disk_bytes();
+  if (disk_bytes == 0)
+    nodes().nodes.for_each(
+        [&](const node_usage& n) { disk_bytes = std::max(disk_bytes, n.capacity.disk_bytes); });
+  to_proto({wanted.vcpus(), wanted.memory_bytes(), disk_bytes}, *node.mutable_capacity());
+  for (const auto& given : wanted.labels()) {
+    auto& label = *node.add_labels();
+    label.set_key(given.key());
+    label.set_value(given.value());
+  }
+  nodes_.put_node(std::move(node));
+}
+
+void rehearsal::drain(node_id node) {
+  pb::Node next = *nodes_.node(node);
+  next.set_draining(true);
+  next.set_cordoned(true);
+  if (next.state() == pb::NODE_READY) next.set_state(pb::NODE_CORDONED);
+  nodes_.put_node(std::move(next));
+}
+
+void rehearsal::undrain(node_id node) {
+  pb::Node next = *nodes_.node(node);
+  next.clear_draining();
+  next.clear_cordoned();
+  next.clear_evacuating();
+  next.set_state(pb::NODE_READY);
+  nodes_.put_node(std::move(next));
+}
+
+void rehearsal::fail(node_id node) {
+  pb::Node next = *nodes_.node(node);
+  next.set_state(pb::NODE_DOWN);
+  nodes_.put_node(std::move(next));
+}
+
+/// As node_commands::release_vms_of (nodes.cpp).
+void rehearsal::lose_node(pb::Vm& vm) {
+  const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
+  if (vm.has_suspension()) return;
+  if (stopped && vm.phase() == pb::PHASE_STOPPED && has_any_disk(vm)) return;
+  const pb::Vm old = vm;
+  leave_files(vm, false);
+  if (!stopped && vm.placed_index() != 0) vm.mutable_left_behind()->set_node(vm.node());
+  vm.set_node(0);
+  vm.clear_move_to();
+  vm.set_phase(stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
+  nodes_.count_as(old, vm);
+}
+
+/// As assign_as_it_fits (vm_set.cpp).
+void rehearsal::seat(pb::Vm& vm, node_id node) const {
+  const auto homes = homes_of(vm, nodes());
+  if (!vm.outgrown() || fits(nodes(), vm.spec(), node, {.homes = homes, .resident = seat_of(vm)})) {
+    vm.clear_runs_as();
+    vm.clear_outgrown();
+  }
+  vm.set_node(node.value());
+  vm.clear_move_to();
+  vm.clear_left_behind();
+  settle(vm);
+}
+
+void rehearsal::start(pb::Vm& vm, node_id node) {
+  const pb::Vm old = vm;
+  seat(vm, node);
+  vm.set_phase(pb::PHASE_SCHEDULED);
+  add_copies(nodes(), vm, 0);
+  if (vm.spec().placement().strategy() == pb::STRATEGY_ROUND_ROBIN) nodes_.note_round_robin(node);
+  nodes_.count_as(old, vm);
+}
+
+void rehearsal::move(pb::Vm& vm, node_id node) {
+  const pb::Vm old = vm;
+  if (can_be_copied(vm) && copy_on(vm, node) == nullptr)
+    for (auto& disk : *vm.mutable_disks()) disk.add_copies()->set_node(node.value());
+  make_good(vm, node.value());
+  seat(vm, node);
+  nodes_.count_as(old, vm);
+}
+
+void rehearsal::settle_copies(pb::Vm& vm) {
+  constexpr std::uint32_t steps_max =
+      2 * (copies_max + 1);  // each copy is made once, and goes once
+  for (std::uint32_t step = 0; step < steps_max; ++step) {
+    const auto wanted = copies_wanted(nodes(), vm, 0, INT64_MAX);
+    const pb::Vm old = vm;
+    if (!wanted || !place_copy(vm, *wanted, 0)) return;
+    make_good(vm, wanted->add());
+    nodes_.count_as(old, vm);
+  }
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,102 @@
+// See survey.hpp.
+#include "runtime/state/rules/cluster/survey.hpp"
+
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Its owner has asked for a VM that cannot run without its node.
+bool is_bound_on_purpose(const forecast::outcome& o) {
+  return o.fate.what() == pb::Fate::PINNED ||
+         (o.fate.what() == pb::Fate::WAITS_FOR_DISK && !is_copied(*o.vm));
+}
+
+}  // namespace
+
+survey::survey(const host_view& of, log_index index)
+    : vms_(of.vms), nodes_(of.nodes), index_(index) {}
+
+bool survey::is_of(const host_view& state) const noexcept {
+  return vms_ == state.vms && nodes_->version == state.nodes->version;
+}
+
+bool survey::go_on() {
+  if (next_vm_) {
+    gather();
+    return true;
+  }
+  if (forecast_) {
+    if (!forecast_->go_on()) keep(by_node_.at(failing_));
+    return true;
+  }
+  const auto next = by_node_.upper_bound(failing_);
+  if (next == by_node_.end()) return false;
+  failing_ = next->first;
+  pb::WhatIf question;
+  question.add_fail(failing_.value());
+  forecast_.emplace(*nodes_, std::move(question), std::move(next->second.vms));
+  return true;
+}
+
+void survey::gather() {
+  std::size_t seen = 0;
+  vms_.for_each_from(*std::exchange(next_vm_, std::nullopt), [&](const vm_item& i) {
+    if (++seen > units_per_step) {
+      next_vm_ = i.id;
+      return false;
+    }
+    if (i.vm->node() != 0 && i.vm->desired() != pb::DESIRED_DELETED)
+      by_node_[node_id{i.vm->node()}].vms.push_back(i.vm);
+    return true;
+  });
+}
+
+void survey::keep(of_node& to) {
+  for (auto& one : forecast_->take()) {
+    ++to.counts[static_cast<std::size_t>(one.fate.what())];
+    if (gets_a_node(one.fate)) continue;
+    if (!is_bound_on_purpose(one)) ++without_reserve_;
+    if (kept_ == kept_max) {
+      to.truncated = true;
+      continue;
+    }
+    ++kept_;
+    to.waiting.push_back(std::move(one.fate));
+  }
+  forecast_.reset();
+}
+
+pb::Reserve survey::shown(const host_view& now, const eyes& see, const rights& asker) const {
+  static const of_node no_vms;
+  const voters members{*now.nodes, see};
+  pb::Reserve out;
+  out.set_index(index_.value());
+  out.set_current(is_of(now));
+  out.set_vms_without_reserve(without_reserve_);
+  int named = 0;
+  now.nodes->nodes.for_each([&](const node_usage& n) {
+    if (!is_healthy(*n.facts) && !members.answers(n.id)) return;  // a witness counts, too
+    const auto known = by_node_.find(n.id);
+    const auto& found = known == by_node_.end() ? no_vms : known->second;
+    auto& one = *out.add_nodes();
+    one.set_node(n.id.value());
+    one.add_off(n.id.value());
+    members.count(one);
+    one.mutable_counts()->Add(found.counts.begin(), found.counts.end());
+    one.set_truncated(found.truncated);
+    for (const auto& fate : found.waiting) {
+      if (!asker.sees(fate.tenant())) continue;
+      if (one.vms_size() == named_max_per_node || named == named_max)
+        return one.set_truncated(true);
+      *one.add_vms() = fate;
+      ++named;
+    }
+  });
+  return out;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,418 @@
+// `task list` and `task show`: tasks as the state has them at one moment (tasks.hpp).
+//
+// Nothing is kept for this. The list looks at the rows of jobs, at nodes, at VMs and at disks, in
+// pieces as every list (listing.hpp), and keeps the first page of what it finds, by pb::Task.key.
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <numeric>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/describe/tasks.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t waits_named_max = 10;
+/// For so many VMs of a drain the planner is asked whether they fit elsewhere: 28 us each.
+constexpr int plans_of_a_drain_max = 64;
+
+void take_beginning(const pb::Begun& begun, pb::Task& task) {
+  task.set_id(begun.index());
+  task.set_by(begun.by());
+  task.set_since_ms(begun.time_ms());
+  task.set_part_of(begun.part_of());
+  if (task.id() != 0) task.set_key(task_key(task.id()));
+}
+
+/// What is listed is not done.
+std::uint32_t percent_of(std::uint64_t done, std::uint64_t total) {
+  const auto whole = static_cast<double>(done) * 100 / static_cast<double>(total);
+  return static_cast<std::uint32_t>(std::min(whole, 99.0));
+}
+
+pb::Task copy_of(const std::string& tenant, const std::string& name, const pb::Disk::Copy& copy) {
+  pb::Task out;
+  out.set_key("copy/" + tenant + "/" + name + "/" + std::to_string(copy.node()));
+  out.set_kind(pb::Task::COPY);
+  out.set_tenant(tenant);
+  out.set_to(copy.node());
+  out.set_since_ms(copy.since_ms());
+  return out;
+}
+
+/// Only while it does, its node brings copies up to date.
+bool has_guest(const pb::Vm& vm) {
+  return vm.phase() == pb::PHASE_STARTING || vm.phase() == pb::PHASE_RUNNING ||
+         vm.phase() == pb::PHASE_PAUSED;
+}
+
+/// A drain, and what it waits for: first what somebody has to do something about.
+class drain_survey {
+ public:
+  explicit drain_survey(const node_usage& node) : task_(drain_of(*node.facts)) {
+    not_done_ = task_.back() ? 0 : seated_on(node);
+    vms_ = node.facts->drain().vms();
+  }
+
+  /// A VM that is on the node, or waits for it.
+  void has(const inventory& in, const pb::Vm& vm) {
+    if (vm.node() == 0)
+      add(urgency::stuck, vm,
+          vm.desired() == pb::DESIRED_STOPPED ? make_reason(reason::COPY_IS_HERE, {1})
+                                              : make_reason(reason::DISK_AWAY, {task_.node()}));
+    else if (vm.move_to() != 0)
+      add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
+    else if (vm.desired() == pb::DESIRED_DELETED)
+      add(urgency::under_way, vm, make_reason(reason::IS_ENDING, {vm.node()}));
+    else
+      waits_to_move(vm, plans_++ < plans_of_a_drain_max || !what_binds(vm).empty()
+                            ? way_of_drain(in, vm).stays
+                            : reason{});
+  }
+  /// One of pb::Node.drained.
+  void had(const inventory& in, const pb::Node& node, const pb::Vm& vm) {
+    const bool is_here = seat_of(vm) == node_id{node.id()};
+    if (!task_.back() && is_here) return;  // has() names it
+    const bool has_moved = !task_.back() || is_here || vm.node() == 0;
+    if (has_moved && !is_awaited(node, vm)) return;
+    ++not_done_;
+    if (has_moved)
+      add(vm.phase() == pb::PHASE_FAILED ? urgency::stuck : urgency::under_way, vm, not_up_yet(vm));
+    else if (vm.move_to() != 0)
+      add(urgency::under_way, vm, make_reason(reason::IS_MOVING, {vm.move_to()}));
+    else
+      waits_to_move(vm, node.state() == pb::NODE_READY && plans_++ < plans_of_a_drain_max
+                            ? why_not_back(in, vm, node_id{node.id()})
+                            : reason{});
+  }
+  /// A VM elsewhere, with a copy of its disk here.
+  void has_copy_of(const pb::Vm& vm) {
+    const bool goes = has_guest(vm);
+    add(goes ? urgency::under_way : urgency::stuck, vm,
+        make_reason(reason::COPY_IS_HERE, {goes ? 0U : 1U}));
+  }
+  void has(const pb::NamedDisk& disk) {
+    add(urgency::under_way,
+        make_reason(reason::WAITS_FOR_DISK, {}, {tenant_of_disk(disk), disk.disk().name()}));
+  }
+
+  [[nodiscard]] bool is_return() const noexcept { return task_.back(); }
+  [[nodiscard]] pb::Task task() const {
+    pb::Task out = task_;
+    out.set_vms(std::max(not_done_, vms_));
+    out.set_vms_done(out.vms() - not_done_);
+    if (out.vms() != 0) out.set_percent(percent_of(out.vms_done(), out.vms()));
+    return out;
+  }
+  void name_waits(pb::Task& to) const {
+    for (const auto& each : waits_) *to.add_waits() = each.second;
+  }
+
+ private:
+  enum class urgency : std::uint8_t { stuck, under_way, later };
+
+  void waits_to_move(const pb::Vm& vm, const reason& stays) {
+    if (stays.code() == reason::NOTHING)
+      add(urgency::later, vm, make_reason(reason::HAS_ITS_TURN));
+    else
+      add(urgency::stuck, vm, stays);
+  }
+  void add(urgency how, const pb::Vm& vm, const reason& why) {
+    const auto& spec = vm.spec();
+    add(how, because(make_reason(reason::WAITS_FOR_VM, {}, {spec.tenant(), spec.name()}), why));
+  }
+  void add(urgency how, reason why) {
+    waits_.emplace(how, std::move(why));
+    if (waits_.size() <= waits_named_max) return;
+    waits_.erase(std::prev(waits_.end()));
+    task_.set_more_waits(task_.more_waits() + 1);
+  }
+
+  pb::Task task_;
+  std::multimap<urgency, reason> waits_;
+  std::uint64_t vms_ = 0;       // at its beginning
+  std::uint64_t not_done_ = 0;  // that have not moved, or do not run yet
+  int plans_ = 0;
+};
+
+class task_listing final : public pieces {
+ public:
+  /// `id`: only that one; 0: all that `q` asks for.
+  task_listing(const machine::tables& t, pb::TaskList q, std::uint64_t id, list_options options)
+      : pieces(pb::Answer::kTasksFieldNumber, items_of(q.limit())),
+        rows_(std::get<task_table>(t.all).items()),
+        all_(t.vms_and_nodes.frozen()),
+        names_(names_of(all_.inventory)),
+        q_(std::move(q)),
+        id_(id),
+        options_(std::move(options)) {}
+
+  bool go_on() override {
+    begin_step();
+    if (at_ == stage::jobs && look_at(rows_, row_, &task_listing::see_job))
+      at_ = q_.only_jobs() || (id_ != 0 && !found_.empty()) ? stage::answer : stage::nodes;
+    if (at_ == stage::nodes && look_at(all_.inventory.nodes, node_, &task_listing::see_node))
+      at_ = stage::vms;
+    if (at_ == stage::vms && look_at(all_.vms, vm_, &task_listing::see_vm)) at_ = stage::disks;
+    if (at_ == stage::disks && look_at(all_.disks.items, disk_, &task_listing::see_disk)) {
+      for (const auto& each : drains_) see_drain(each.second);
+      at_ = stage::answer;
+    }
+    return at_ != stage::answer || write_some();
+  }
+
+ private:
+  enum class stage : std::uint8_t { jobs, nodes, vms, disks, answer };
+
+  /// Goes on at `from` for one step. True: that was all.
+  template <class Item, class Order, class Key>
+  bool look_at(const cow_tree<Item, Order>& tree, Key& from,
+               void (task_listing::*see)(const Item&)) {
+    bool whole = true;
+    tree.for_each_from(Key{from}, [&](const Item& item) {
+      whole = may_look();
+      if (whole)
+        (this->*see)(item);
+      else
+        from = Order::key_of(item);
+      return whole;
+    });
+    return whole;
+  }
+
+  void see_job(const task_table::item& row) {
+    pb::Task task = *row.message;
+    if (const auto& p = task.progress(); p.total() != 0)
+      task.set_percent(percent_of(p.done(), p.total()));
+    wait_for_node(task.node(), task);
+    offer(std::move(task));
+  }
+
+  void see_node(const node_usage& n) {
+    const bool is_task = n.facts->has_drain() || (n.facts->draining() && !is_empty(n));
+    if (!is_task || !is_wanted(drain_of(*n.facts))) return;
+    auto& drain = drains_.emplace(n.id, drain_survey{n}).first->second;
+    for (const auto id : n.facts->drained())
+      if (const auto* item = all_.vms.find(vm_id{id}))
+        drain.had(all_.inventory, *n.facts, *item->vm);
+  }
+
+  void see_drain(const drain_survey& drain) {
+    auto task = drain.task();
+    wait_for_node(task.node(), task);
+    drain.name_waits(task);
+    offer(std::move(task));
+  }
+
+  void see_vm(const vm_item& item) {
+    const pb::Vm& vm = *item.vm;
+    const node_id seat = seat_of(vm);
+    if (auto* drain = drain_on(seat)) drain->has(all_.inventory, vm);
+    if (vm.move_to() != 0) see_move(vm);
+    if (vm.has_verifying()) see_verify(vm);
+    if (vm.has_suspension() && vm.suspension().step() != pb::Suspension::SAVED)
+      offer(suspension_of(vm));
+    if (vm.disks().empty()) return;
+    for (const auto& copy : vm.disks(0).copies()) {
+      if (auto* drain = drain_on(node_id{copy.node()}); drain && node_id{copy.node()} != seat)
+        drain->has_copy_of(vm);
+      if (!is_good(copy) && copy.node() != vm.move_to() && vm.desired() != pb::DESIRED_DELETED)
+        see_copy(vm, copy);
+    }
+  }
+
+  void see_move(const pb::Vm& vm) {
+    auto task = move_of(vm);
+    wait_for_node(vm.node(), task);
+    wait_for_node(vm.move_to(), task);
+    const auto* copy = copy_on(vm, node_id{vm.move_to()});
+    if (moves_live(vm)) {
+      const auto& sent = vm.moving().progress();
+      const auto all = sent.total_bytes();
+      if (all != 0) task.set_percent(percent_of(all - std::min(all, sent.left_bytes()), all));
+      *task.add_waits() = make_reason(reason::SENDS_MEMORY, {vm.move_to()});
+    } else if (copy == nullptr || is_good(*copy)) {
+      *task.add_waits() = make_reason(reason::IS_ENDING, {vm.node()});
+    } else {
+      task.set_percent(percent_of(copy->percent(), 100));
+      if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
+      *task.add_waits() = make_reason(reason::LACKS_COPY, {vm.move_to()});
+    }
+    offer(std::move(task));
+  }
+
+  void see_verify(const pb::Vm& vm) {
+    auto task = verify_of(vm);
+    task.set_percent(percent_of(vm.verifying().percent(), 100));
+    wait_for_node(vm.node(), task);
+    if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
+    offer(std::move(task));
+  }
+
+  void see_copy(const pb::Vm& vm, const pb::Disk::Copy& copy) {
+    auto task = copy_of(vm.spec().tenant(), vm.spec().name(), copy);
+    task.set_vm(vm.spec().name());
+    task.set_node(vm.node());
+    task.set_percent(percent_of(copy.percent(), 100));
+    wait_for_node(copy.node(), task);
+    if (!has_guest(vm)) *task.add_waits() = make_reason(reason::DOES_NOT_RUN);
+    offer(std::move(task));
+  }
+
+  /// Its node does not say how far such a copy is.
+  void see_disk(const disk_table::item& item) {
+    const pb::NamedDisk& disk = *item.message;
+    for (const auto& copy : disk.disk().copies()) {
+      if (auto* drain = drain_on(node_id{copy.node()})) drain->has(disk);
+      if (is_good(copy)) continue;
+      auto task = copy_of(tenant_of_disk(disk), disk.disk().name(), copy);
+      task.set_name(disk.disk().name());
+      task.set_node(disk.node());
+      wait_for_node(copy.node(), task);
+      offer(std::move(task));
+    }
+  }
+
+  [[nodiscard]] drain_survey* drain_on(node_id node) {
+    const auto it = drains_.find(node);
+    return it == drains_.end() || it->second.is_return() ? nullptr : &it->second;
+  }
+
+  /// Where it is not there.
+  void wait_for_node(std::uint64_t id, pb::Task& task) const {
+    const auto* n = all_.inventory.find(node_id{id});
+    if (n == nullptr) return;
+    if (n->facts->state() == pb::NODE_LEFT)
+      *task.add_waits() = make_reason(reason::NODE_REMOVED, {id});
+    else if (!is_healthy(*n->facts))
+      *task.add_waits() = make_reason(reason::NODE_DOWN, {id});
+    else if (options_.see && !does_answer(*n->facts, options_.see(n->id)))
+      *task.add_waits() = make_reason(reason::NODE_SILENT, {id});
+  }
+
+  [[nodiscard]] bool is_wanted(const pb::Task& task) const {
+    const auto& kinds = q_.kinds();
+    return sees(options_.of_asker, task) && (id_ == 0 || task.id() == id_) &&
+           task.key() > q_.after() && (q_.tenant().empty() || task.tenant() == q_.tenant()) &&
+           (q_.vm().empty() || task.vm() == q_.vm()) &&
+           (q_.node() == 0 || task.node() == q_.node() || task.to() == q_.node()) &&
+           (kinds.empty() || std::find(kinds.begin(), kinds.end(), task.kind()) != kinds.end());
+  }
+
+  /// One more than a page has is kept: it says that there are more.
+  void offer(pb::Task task) {
+    if (!is_wanted(task)) return;
+    auto key = task.key();
+    found_.emplace(std::move(key), std::move(task));
+    if (found_.size() > items_of(q_.limit()) + 1) found_.erase(std::prev(found_.end()));
+  }
+
+  /// False: the answer is whole.
+  bool write_some() {
+    for (; !found_.empty(); found_.erase(found_.begin())) {
+      if (!may_look()) return true;
+      auto& task = found_.begin()->second;
+      if (task.since_ms() != 0 && options_.now_ms != 0)
+        task.set_age_ms(static_cast<std::uint64_t>(
+            std::max<std::int64_t>(options_.now_ms - task.since_ms(), 0)));
+      words::put_words(task, names_);
+      const auto bytes = task.ByteSizeLong();
+      if (!has_room(bytes)) {
+        out().add_varint(pb::TaskItems::kTruncatedFieldNumber, 1);
+        out().add(pb::TaskItems::kNextFieldNumber, last_);
+        return false;
+      }
+      task.SerializeWithCachedSizesToArray(add_item(bytes));
+      last_ = task.key();
+    }
+    return false;
+  }
+
+  const task_table::tree rows_;
+  const fleet_copy all_;
+  const words::namer names_;
+  const pb::TaskList q_;
+  const std::uint64_t id_;
+  const list_options options_;
+  stage at_ = stage::jobs;
+  // Where the next step begins:
+  std::string row_;
+  node_id node_;
+  vm_id vm_;
+  std::string disk_;
+  std::map<node_id, drain_survey> drains_;
+  std::map<std::string, pb::Task> found_;  // by key
+  std::string last_;                       // in the answer
+};
+
+}  // namespace
+
+std::string task_key(std::uint64_t id) {
+  constexpr std::size_t digits = 20;
+  auto text = std::to_string(id);
+  return text.insert(0, digits - text.size(), '0');
+}
+
+std::uint64_t seated_on(const node_usage& node) noexcept {
+  return std::accumulate(node.vms.begin(), node.vms.end(), std::uint64_t{0});
+}
+
+bool is_empty(const node_usage& node) noexcept {
+  return node.vms == phase_counts{} && node.allocated.disk_bytes == 0;
+}
+
+pb::Task drain_of(const pb::Node& node) {
+  pb::Task out;
+  out.set_key("drain/" + std::to_string(node.id()));
+  out.set_kind(pb::Task::DRAIN);
+  out.set_node(node.id());
+  out.set_back(node.returning());
+  take_beginning(node.drain(), out);
+  return out;
+}
+
+pb::Task move_of(const pb::Vm& vm) {
+  pb::Task out;
+  out.set_key("move/" + vm.spec().tenant() + "/" + vm.spec().name());
+  out.set_kind(pb::Task::MOVE);
+  out.set_tenant(vm.spec().tenant());
+  out.set_vm(vm.spec().name());
+  out.set_node(vm.node());
+  out.set_to(vm.move_to());
+  take_beginning(vm.move(), out);
+  return out;
+}
+
+pb::Task verify_of(const pb::Vm& vm) {
+  pb::Task out;
+  out.set_id(vm.verifying().id());
+  out.set_key(task_key(out.id()));
+  out.set_kind(pb::Task::VERIFY);
+  out.set_by(vm.verifying().by());
+  out.set_since_ms(vm.verifying().since_ms());
+  out.set_tenant(vm.spec().tenant());
+  out.set_vm(vm.spec().name());
+  out.set_node(vm.node());
+  return out;
+}
+
+bool sees(const rights& asker, const pb::Task& task) noexcept {
+  return asker.sees(task.tenant().empty() ? everywhere : task.tenant());
+}
+
+std::unique_ptr<listing> list_tasks(const machine::tables& t, const pb::Query& query,
+                                    const list_options& options) {
+  return std::make_unique<task_listing>(t, query.task_list(), query.task_show(), options);
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,285 @@
+// See tasks.hpp.
+#include "runtime/state/rules/cluster/tasks.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "runtime/describe/tasks.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t task_name_max_bytes = 256;
+constexpr std::size_t task_failure_max_bytes = 400;
+
+task_table& task_rows(const at_work& w) { return std::get<task_table>(w.tables.all); }
+
+std::string task_label(std::uint64_t id) { return "task " + std::to_string(id); }
+
+error no_such_task(std::uint64_t id) {
+  return make_error(errc::not_found, task_label(id) + " is not running",
+                    "it may have ended: `event list --from " + std::to_string(id) + "` says how");
+}
+
+/// Empty: nobody says.
+std::string name_of_asker(const pb::Who& who) {
+  return who.name().empty() && who.node() == 0 ? std::string{} : name_of(who);
+}
+
+/// The row goes. `task` is a copy.
+void end_job(const at_work& w, const pb::Task& task, reason::Code how, const reason& cause = {}) {
+  task_rows(w).erase(task.key());
+  note_task(w, task, how, cause);
+  if (task.kind() == pb::Task::BACKUP_TEST) clear_test(w, task);
+}
+
+/// Of whatever kind; nothing: none with that id is running.
+std::optional<pb::Task> find_task(const machine::tables& t, std::uint64_t id) {
+  const auto& all = t.vms_and_nodes;
+  if (const auto* row = std::get<task_table>(t.all).find(task_key(id))) return *row;
+  if (const auto vm = all.vm(all.by<task_index>().of_task(id))) {
+    if (vm->suspension().begun().index() == id) return suspension_of(*vm);
+    return vm->move().index() == id ? move_of(*vm) : verify_of(*vm);
+  }
+  for (const node_id drained : all.drains())
+    if (const auto node = all.node(drained); node->drain().index() == id) return drain_of(*node);
+  return std::nullopt;
+}
+
+// ---------------------------------------------------------------- rights
+
+/// What it takes to start that task.
+void takes_as_start(const pb::Task& task, std::string_view what, judge& j) {
+  const bool is_of_all = task.tenant().empty() || task.part_of() != 0;
+  j.takes(pb::ROLE_OPERATOR, is_of_all ? everywhere : task.tenant(), what);
+  if (task.source() == pb::Task::FROM_URL) j.takes(pb::ROLE_OPERATOR, everywhere, what);
+  if (task.source() == pb::Task::FROM_NODE || task.kind() == pb::Task::CLUSTER_BACKUP)
+    j.takes(pb::ROLE_ADMIN, everywhere, what);
+}
+
+void needs_to_begin(const machine::tables& /*t*/, const pb::Command& c, judge& j) {
+  takes_as_start(c.task_begin().task(), "starting this task", j);
+}
+
+void needs_to_cancel(const machine::tables& t, const pb::Command& c, judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, "cancelling a task");
+  if (const auto task = find_task(t, c.task_cancel()); task && sees(j.has(), *task))
+    takes_as_start(*task, "cancelling this task", j);
+}
+
+void needs_to_show(const machine::tables& t, const pb::Query& q, judge& j) {
+  needs::any_role(t, q, j);
+  if (const auto task = find_task(t, q.task_show()); !task || !sees(j.has(), *task))
+    j.refuse(no_such_task(q.task_show()));
+}
+
+// ---------------------------------------------------------------- commands
+
+void set_progress(pb::Task& row, const pb::Task::Progress& said_of_it) {
+  auto& progress = *row.mutable_progress();
+  progress.set_step(said_of_it.step());
+  progress.set_done(said_of_it.done());
+  progress.set_total(said_of_it.total());
+}
+
+void begin_job_task(const at_work& w, const pb::TaskBegin& request, pb::Answer& answer) {
+  const auto& wanted = request.task();
+  const bool is_job = wanted.kind() >= pb::Task::IMAGE && wanted.kind() <= pb::Task::BACKUP_TEST;
+  if (!is_job && wanted.kind() != pb::Task::IMPORT)
+    return refuse(answer, errc::invalid_argument, "this kind of task is no job of a node");
+  if (why_gone(w.vms_and_nodes, wanted.node(), wanted.incarnation()).code() != reason::NOTHING)
+    return refuse(answer, errc::conflict,
+                  "node " + std::to_string(wanted.node()) + " is not there as that incarnation");
+  if (task_rows(w).items().size() >= task_rows_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "the nodes have " + std::to_string(task_rows_max) + " jobs, their limit");
+  pb::Task row;
+  row.set_id(w.applied.value());
+  row.set_key(task_key(row.id()));
+  row.set_kind(wanted.kind());
+  row.set_by(name_of_asker(w.tables.who));
+  row.set_since_ms(w.time_ms);
+  row.set_tenant(bounded(wanted.tenant(), task_name_max_bytes));
+  row.set_name(bounded(wanted.name(), task_name_max_bytes));
+  row.set_vm(bounded(wanted.vm(), task_name_max_bytes));
+  row.set_node(wanted.node());
+  row.set_incarnation(wanted.incarnation());
+  row.set_source(wanted.source());
+  set_progress(row, wanted.progress());
+  note_task(w, row, reason::TASK_BEGUN);
+  *answer.mutable_tasks()->add_items() = row;
+  task_rows(w).put(std::move(row));
+}
+
+/// Of a task that has ended it is old news, and no failure of its node.
+void update_job_task(const at_work& w, const pb::TaskSay& news, pb::Answer& answer) {
+  answer.mutable_done();
+  const auto* known = task_rows(w).find(task_key(news.id()));
+  if (known == nullptr) return;
+  pb::Task row = *known;
+  if (!news.ended()) {
+    set_progress(row, news.progress());
+    task_rows(w).put(std::move(row));
+  } else if (news.error() == 0) {
+    end_job(w, row, reason::TASK_DONE);
+  } else if (row.cancelled()) {
+    end_job(w, row, reason::TASK_CANCELLED);
+  } else {
+    const bool was_given_up = news.error() == static_cast<std::uint32_t>(errc::cancelled);
+    end_job(w, row, was_given_up ? reason::TASK_CANCELLED : reason::TASK_FAILED,
+            said(bounded(news.message(), task_failure_max_bytes)));
+  }
+}
+
+/// The command that takes back what began the task; none for a job.
+pb::Command opposite_of(const pb::Task& task) {
+  pb::Command c;
+  if (task.kind() == pb::Task::DRAIN) {
+    c.mutable_node_drain()->set_node(task.node());
+  } else if (task.kind() == pb::Task::MOVE) {
+    c.mutable_vm_move()->set_tenant(task.tenant());
+    c.mutable_vm_move()->set_name(task.vm());
+  } else if (task.kind() == pb::Task::SUSPEND || task.kind() == pb::Task::RESUME) {
+    c.mutable_vm_action()->set_tenant(task.tenant());
+    c.mutable_vm_action()->set_name(task.vm());
+    c.mutable_vm_action()->set_action(task.kind() == pb::Task::SUSPEND ? pb::VM_RESUME
+                                                                       : pb::VM_SUSPEND);
+  } else if (task.kind() == pb::Task::VERIFY) {
+    c.mutable_disk_verify()->set_tenant(task.tenant());
+    c.mutable_disk_verify()->set_name(task.vm());
+    c.mutable_disk_verify()->set_abort(true);
+  }
+  return c;
+}
+
+void cancel_task(const at_work& w, const pb::Command& command, applied_result& out) {
+  pb::Answer& answer = *out.answer;
+  const auto id = command.task_cancel();
+  auto task = find_task(w.tables, id);
+  if (!task || !sees(w.tables.of_asker, *task)) {
+    const auto why = no_such_task(id);
+    return refuse(answer, why.code, why.message, why.hint);
+  }
+  if (task->part_of() != 0 && find_task(w.tables, task->part_of()))
+    return refuse(answer, errc::invalid_state,
+                  task_label(id) + " is part of a drain, which would begin it again",
+                  "`task cancel " + std::to_string(task->part_of()) + "` ends the drain");
+  const auto opposite = opposite_of(*task);
+  if (const auto* rule = rule_of_command(static_cast<std::uint32_t>(opposite.op_case()))) {
+    rule->run(w, opposite, out);
+  } else if (!task->cancelled()) {
+    task->set_cancelled(true);
+    note_task(w, *task, reason::TASK_TO_STOP);
+    task_rows(w).put(std::move(*task));
+  }
+  if (answer.error() == 0) answer.mutable_done();
+}
+
+// ---------------------------------------------------------------- what ends by itself
+
+/// Those of which `why` gives a reason.
+template <class Why>
+void end_jobs(const at_work& w, const Why& why) {
+  const auto rows = task_rows(w).frozen();
+  rows.items.for_each([&](const task_table::item& i) {
+    const pb::Task& row = *i.message;
+    if (const reason cause = why(row); cause.code() != reason::NOTHING)
+      end_job(w, row, row.cancelled() ? reason::TASK_CANCELLED : reason::TASK_FAILED, cause);
+  });
+}
+
+}  // namespace
+
+reason why_gone(const fleet& all, std::uint64_t id, std::uint64_t incarnation) {
+  const auto node = all.node(node_id{id});
+  if (!node || node->state() == pb::NODE_LEFT) return make_reason(reason::NODE_REMOVED, {id});
+  if (node->incarnation() != incarnation) return make_reason(reason::NODE_BEGAN_ANEW, {id});
+  return is_healthy(*node) ? reason{} : make_reason(reason::NODE_DOWN, {id});
+}
+
+void note_task(const at_work& w, const pb::Task& task, reason::Code what, const reason& cause) {
+  const auto id = std::to_string(task.id());
+  note(w, {"task", task.tenant(), id, task.node()}, because(words::about(task, what), cause));
+}
+
+pb::Begun begun_now(const at_work& w) {
+  pb::Begun out;
+  out.set_index(w.applied.value());
+  out.set_time_ms(w.time_ms);
+  out.set_by(name_of_asker(w.tables.who));
+  return out;
+}
+
+void begin_move(const at_work& w, pb::Vm& vm) {
+  if (w.level() >= tasks_level) *vm.mutable_move() = begun_now(w);
+}
+
+void join_drain(const pb::Node& from, pb::Vm& vm) {
+  if (!from.has_drain() || !vm.has_move()) return;
+  vm.mutable_move()->set_part_of(from.drain().index());
+  vm.mutable_move()->set_by(from.drain().by());
+}
+
+void begin_drain(const at_work& w, pb::Node& node, std::uint64_t vms) {
+  *node.mutable_drain() = begun_now(w);
+  node.mutable_drain()->set_vms(vms);
+  note_task(w, drain_of(node), reason::TASK_BEGUN);
+}
+
+bool may_finish(const at_work& w, std::uint64_t task, pb::Answer& answer) {
+  if (task == 0 || w.level() < tasks_level) return true;
+  const auto* row = task_rows(w).find(task_key(task));
+  if (row == nullptr)
+    refuse(answer, errc::invalid_state,
+           task_label(task) + " has ended: its node was declared down meanwhile",
+           "run the command again");
+  else if (row->cancelled())
+    refuse(answer, errc::cancelled, task_label(task) + " was cancelled");
+  return row != nullptr && !row->cancelled();
+}
+
+void finish_task(const at_work& w, std::uint64_t task) {
+  if (const auto* row = task_rows(w).find(task_key(task)))
+    end_job(w, pb::Task{*row}, reason::TASK_DONE);
+}
+
+void follow_tasks(const at_work& w, bool nodes_changed) {
+  if (w.level() < tasks_level) return;
+  follow_drains(w);
+  if (!nodes_changed) return;
+  end_jobs(w, [&](const pb::Task& row) {
+    return why_gone(w.vms_and_nodes, row.node(), row.incarnation());
+  });
+}
+
+void end_all_jobs(const at_work& w) {
+  end_jobs(w, [](const pb::Task&) { return make_reason(reason::CLUSTER_IS_NEW); });
+}
+
+const noun& task_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun all{
+      .commands = {{c::kTaskBeginFieldNumber, tasks_level, proposer::node, room::not_needed,
+                    needs_to_begin, run<&c::task_begin, begin_job_task>},
+                   {c::kTaskSayFieldNumber, tasks_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::task_say, update_job_task>},
+                   {c::kTaskCancelFieldNumber, tasks_level, proposer::client, room::not_needed,
+                    needs_to_cancel, cancel_task}},
+      .queries = {{.field = q::kTaskListFieldNumber, .needs = needs::any_role, .list = list_tasks},
+                  {.field = q::kTaskShowFieldNumber, .needs = needs_to_show, .list = list_tasks}}};
+  return all;
+}
+
+}  // namespace blixard::state

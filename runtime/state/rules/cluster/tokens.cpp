@@ -1,0 +1,228 @@
+// Tokens: secrets that stand for a name, and invitations, which let one host in (enrollment.cpp).
+//
+// The client draws the secret, and the log has its hash alone. Whether a token has ended is the
+// door's to say, by its clock. Rows that have ended go when the next one of their name is made.
+#include "runtime/state/rules/cluster/tokens.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t tokens_max = 10'000;
+constexpr std::size_t tokens_of_a_name_max = 100;
+constexpr std::int64_t day_ms = 24 * 3'600'000;
+constexpr std::uint64_t lasts_max_days = 3650;
+// For so long after its end who comes with it hears that it has ended, and not that it is unknown.
+constexpr std::int64_t token_kept_ms = 30 * day_ms;
+constexpr std::int64_t invitation_kept_ms = day_ms;
+
+const token_table& tokens(const machine::tables& t) { return std::get<token_table>(t.all); }
+
+/// Null: it was made with none, or that one has ended long ago.
+const pb::Token* parent_of(const token_table& all, const pb::Token& token) {
+  const auto* parent = all.find(token.parent());
+  return parent != nullptr && parent->name() == token.name() ? parent : nullptr;
+}
+
+/// The token, the one that it was made with, and so on.
+std::vector<const pb::Token*> line_of(const token_table& all, const pb::Token& token) {
+  std::vector<const pb::Token*> out{&token};
+  while (out.size() < tokens_of_a_name_max) {  // an id may have come again
+    const auto* parent = parent_of(all, *out.back());
+    if (parent == nullptr) break;
+    out.push_back(parent);
+  }
+  return out;
+}
+
+/// Who has the token of a name can do all that it can. So that takes the name itself, or an admin
+/// of each tenant in which it has a role.
+void speaks_for(const machine::tables& t, const std::string& name, std::string_view what,
+                judge& j) {
+  if (name.empty()) return j.takes(pb::ROLE_ADMIN, everywhere, "an invitation");
+  if (name == j.who().name()) return j.takes_somewhere(pb::ROLE_VIEWER, what);
+  pb::Who other;
+  other.set_name(name);
+  const auto has = t.rights_of(other).grants();
+  const auto for_other = std::string{what} + " for " + quote(name);
+  // One that has no role yet may be given any by others.
+  if (has.grants().empty()) j.takes(pb::ROLE_ADMIN, everywhere, for_other + ", which has no role,");
+  for (const auto& grant : has.grants())  // no tenant is named that who asks does not see
+    j.takes(pb::ROLE_ADMIN, j.has().sees(grant.tenant()) ? grant.tenant() : everywhere, for_other);
+}
+
+bool is_seen(const machine::tables& t, const pb::Token& token, const pb::Who& who,
+             const rights& has) {
+  if (has.in(everywhere) == pb::ROLE_ADMIN) return true;
+  // Whoever else gives that name a role, its maker can take it back.
+  if (!who.name().empty() && token.by() == who.name()) return true;
+  judge j{who, has};
+  speaks_for(t, token.name(), {}, j);
+  return !j.refusal();
+}
+
+void may_create(const machine::tables& t, const pb::Command& c, judge& j) {
+  speaks_for(t, c.token_create().name(), "`token create`", j);
+}
+
+void may_revoke(const machine::tables& /*t*/, const pb::Command& /*c*/, judge& j) {
+  j.takes_somewhere(pb::ROLE_VIEWER, "`token revoke`");  // whom he does not see he cannot name
+}
+
+/// Those of other names go only for room: the proposer's clock may be a year ahead.
+bool is_to_go(const at_work& w, const pb::Token& token, const std::string& for_name) {
+  const auto kept_ms = token.name().empty() ? invitation_kept_ms : token_kept_ms;
+  return w.time_ms - token.ends_ms() > kept_ms &&
+         (token.name() == for_name || tokens(w.tables).items().size() >= tokens_max);
+}
+
+void forget_ended(const at_work& w, const std::string& for_name) {
+  std::vector<std::string> ended;
+  tokens(w.tables).items().for_each([&](const token_table::item& i) {
+    if (is_to_go(w, *i.message, for_name)) ended.push_back(i.message->id());
+  });
+  for (const auto& id : ended) std::get<token_table>(w.tables.all).erase(id);
+}
+
+bool may_be_made(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
+  const auto no = [&](errc code, std::string why, std::string hint = {}) {
+    refuse(answer, code, std::move(why), std::move(hint));
+    return false;
+  };
+  if (wanted.hash().size() != sha256::bytes)
+    return no(errc::invalid_argument, "a token needs the sha256 of its secret");
+  if (!wanted.name().empty() && !is_dns_label(wanted.name()))
+    return no(errc::invalid_argument, "the name " + quote(wanted.name()) + name_rule);
+  if (!wanted.name().empty() && wanted.host() != 0)
+    return no(errc::invalid_argument, "a token is for a name or for a host, not for both");
+  if (wanted.lasts_seconds() == 0 || wanted.lasts_seconds() > lasts_max_days * (day_ms / 1000))
+    return no(errc::invalid_argument,
+              "a token lasts from a second to " + std::to_string(lasts_max_days) + " days");
+  if (tokens(w.tables).find(token_id(wanted.hash())) != nullptr)
+    return no(errc::already_exists, "another token has the id that this one would get",
+              "run the command again");
+  std::size_t all = 0;
+  std::size_t its = 0;
+  tokens(w.tables).items().for_each([&](const token_table::item& i) {
+    if (is_to_go(w, *i.message, wanted.name())) return;
+    ++all;
+    if (i.message->name() == wanted.name()) ++its;
+  });
+  if (!wanted.name().empty() && its >= tokens_of_a_name_max)
+    return no(errc::quota_exceeded,
+              quote(wanted.name()) + " has " + std::to_string(its) + " tokens, the limit",
+              "`token revoke ID` removes one");
+  return all < tokens_max ||
+         no(errc::quota_exceeded,
+            "the cluster has " + std::to_string(tokens_max) + " tokens and invitations, its limit",
+            "`token revoke ID` removes one");
+}
+
+pb::Token without_hash(pb::Token token) {
+  token.clear_hash();
+  return token;
+}
+
+void create_token(const at_work& w, const pb::TokenCreate& wanted, pb::Answer& answer) {
+  if (!may_be_made(w, wanted, answer)) return;
+  auto& table = std::get<token_table>(w.tables.all);
+  const auto& who = w.tables.who;
+  pb::Token token;
+  token.set_id(token_id(wanted.hash()));
+  token.set_hash(wanted.hash());
+  token.set_name(wanted.name());
+  token.set_host(wanted.host());
+  token.set_by(name_of(who));
+  token.set_created_ms(w.time_ms);
+  token.set_ends_ms(w.time_ms + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000);
+  // Else no token would ever end for who has one.
+  const auto* own = table.find(who.token());
+  if (own != nullptr && own->name() == wanted.name() &&
+      w.tables.of_asker.in(everywhere) != pb::ROLE_ADMIN) {
+    token.set_ends_ms(std::min(token.ends_ms(), own->ends_ms()));
+    token.set_parent(own->id());
+  }
+  forget_ended(w, wanted.name());
+  *answer.mutable_tokens()->add_items() = without_hash(token);
+  table.put(std::move(token));
+}
+
+void revoke_token(const at_work& w, const std::string& id, pb::Answer& answer) {
+  auto& table = std::get<token_table>(w.tables.all);
+  const auto* token = table.find(id);
+  if (token == nullptr || !is_seen(w.tables, *token, w.tables.who, w.tables.of_asker))
+    return refuse(answer, errc::not_found, "there is no token " + quote(id), "see `token list`");
+  std::vector<std::string> gone;
+  table.items().for_each([&](const token_table::item& i) {
+    if (i.message->name() == token->name() &&
+        std::ranges::count(line_of(table, *i.message), token) != 0)
+      gone.push_back(i.message->id());
+  });
+  for (const auto& one : gone) table.erase(one);
+  answer.mutable_done();
+}
+
+std::unique_ptr<listing> list_tokens(const machine::tables& t, const pb::Query& query,
+                                     const list_options& options) {
+  const bool sees_all = options.of_asker.in(everywhere) == pb::ROLE_ADMIN;
+  token_table seen;
+  if (!sees_all)
+    tokens(t).items().for_each([&](const token_table::item& i) {
+      if (is_seen(t, *i.message, query.who(), options.of_asker)) seen.put(*i.message);
+    });
+  return std::make_unique<named_listing<token_table, pb::TokenItems>>(
+      pb::Answer::kTokensFieldNumber, sees_all ? tokens(t) : seen, query.token_list().limit(),
+      query.token_list().after(),
+      [](const auto& i) { return without_hash(*i.message).SerializeAsString(); });
+}
+
+}  // namespace
+
+std::optional<error> why_not_with_its_tokens(const machine::tables& t, const pb::AccessSet& grant,
+                                             std::int64_t now_ms) {
+  const auto has_it = [&](std::string_view name) {
+    pb::Who who;
+    who.set_name(name == name_of({}) ? "" : std::string{name});
+    return t.rights_of(who).in(grant.tenant()) >= grant.role();
+  };
+  if (has_it(grant.name())) return std::nullopt;
+  std::optional<error> why;
+  tokens(t).items().for_each([&](const token_table::item& i) {
+    if (why || i.message->name() != grant.name() || i.message->ends_ms() <= now_ms) return;
+    const auto& first = *line_of(tokens(t), *i.message).back();
+    const auto& maker = first.by();
+    const bool is_root = !is_dns_label(maker);
+    if (is_root || maker == grant.name() || has_it(maker)) return;
+    why = make_error(errc::invalid_state,
+                     maker + " has made token " + first.id() + " of " + grant.name() +
+                         " and may have kept it, but lacks the role that it would get",
+                     "`token revoke " + first.id() + "` first, and make a new one afterwards");
+  });
+  return why;
+}
+
+const noun& token_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun secrets{
+      .commands = {{c::kTokenCreateFieldNumber, rights_level, proposer::client, room::not_needed,
+                    may_create, run<&c::token_create, create_token>},
+                   {c::kTokenRevokeFieldNumber, rights_level, proposer::client, room::not_needed,
+                    may_revoke, run<&c::token_revoke, revoke_token>}},
+      .queries = {
+          {.field = q::kTokenListFieldNumber, .needs = needs::any_role, .list = list_tokens}}};
+  return secrets;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,71 @@
+// See backup_view.hpp.
+#include "runtime/state/rules/data/backup_view.hpp"
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+using sample = std::optional<std::int64_t>;
+
+sample good_at(const pb::Cover& row) {
+  return row.good_id() != 0 ? sample{row.good_ms() / 1000} : std::nullopt;
+}
+
+sample missing_since(const pb::Cover& row) {
+  if (row.late_ms() == 0 && (!row.has_failure() || row.owed())) return std::nullopt;
+  return good_at(row).value_or(row.since_ms() / 1000);
+}
+
+sample test_passed(const pb::Cover& row) {
+  return row.has_test() ? sample{row.test().verdict() == pb::BackupTest::PASSED} : std::nullopt;
+}
+
+struct backup_family {
+  std::string_view name;
+  sample (*value)(const pb::Cover&);
+  std::string_view help;
+};
+constexpr std::array backup_families{
+    backup_family{"blixard_vm_backup_good_timestamp_seconds", good_at,
+                  "When the last good backup of the VM was taken."},
+    backup_family{"blixard_vm_backup_missing_since_timestamp_seconds", missing_since,
+                  "Since when the VM has no new good backup; only while it is late, or its last "
+                  "attempt has failed and none follows."},
+    backup_family{"blixard_vm_backup_test_passed", test_passed,
+                  "1: the last test of a restore has passed. 0: it has failed."}};
+
+}  // namespace
+
+backup_view backup_view::of(const policy_view& now) {
+  const auto& all = now.tables().all;
+  return {std::get<policy_table>(all).frozen(), std::get<cover_table>(all).frozen()};
+}
+
+std::string backup_view::exposition() const {
+  std::string out;
+  for (const auto& family : backup_families) {
+    std::string lines;
+    covers.items.for_each([&](const cover_table::rows::item& i) {
+      const pb::Cover& row = *i.message;
+      const auto* policy = policies.items.find(std::string_view{row.policy()});
+      const auto value = family.value(row);
+      if (!value || row.vm_id() == 0 || policy->message->action() != pb::Policy::BACKUP) return;
+      // All three are DNS labels, so nothing has to be escaped.
+      lines.append(family.name).append("{tenant=\"").append(row.tenant());
+      lines.append("\",vm=\"").append(row.vm()).append("\",policy=\"").append(row.policy());
+      lines.append("\"} ").append(std::to_string(*value)).append("\n");
+    });
+    if (lines.empty()) continue;
+    out.append("# HELP ").append(family.name).append(" ").append(family.help);
+    out.append("\n# TYPE ").append(family.name).append(" gauge\n").append(lines);
+  }
+  return out;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,186 @@
+// See disk_attachment.hpp.
+#include "runtime/state/rules/data/disk_attachment.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// The disk is on these nodes from here on, where it is good on those alone.
+void put_copies(pb::Disk& disk, const std::vector<std::uint64_t>& nodes,
+                const std::vector<std::uint64_t>& good, std::uint64_t generation,
+                std::int64_t now_ms) {
+  const disk_copies before = disk.copies();
+  disk.clear_copies();
+  for (const auto node : nodes) {
+    auto& copy = *disk.add_copies();
+    if (const auto* old = copy_on(before, node_id{node}); old != nullptr) copy = *old;
+    copy.set_node(node);
+    if (std::ranges::find(good, node) != good.end()) continue;
+    copy.set_state(pb::Disk::COPY_OUT);
+    copy.set_since_ms(now_ms);
+    copy.clear_stamp();  // of no use without the other disks
+    copy.set_placed(generation);
+  }
+}
+
+/// All disks of a VM have their copies on the same nodes, in the same state: what is missing on
+/// some is brought there once the VM runs. False: no node has a good copy of each.
+bool agree_on_copies(pb::Vm& vm, pb::Disk& disk, std::int64_t now_ms) {
+  if (vm.disks().empty()) return true;
+  const disk_copies there = vm.disks(0).copies();
+  const disk_copies here = disk.copies();
+  const auto as_new = [](const disk_copies& all) {  // empty on all nodes, and so the same
+    disk_copies out = all;
+    for (auto& c : out) c.clear_stamp();
+    return out;
+  };
+  if (here.empty()) {
+    *disk.mutable_copies() = as_new(there);
+    return true;
+  }
+  if (there.empty()) {
+    for (auto& one : *vm.mutable_disks()) *one.mutable_copies() = as_new(here);
+    return true;
+  }
+  std::vector<std::uint64_t> nodes;
+  std::vector<std::uint64_t> good;
+  for (const auto* all : {&there, &here})
+    for (const auto& c : *all) {
+      if (std::ranges::find(nodes, c.node()) != nodes.end()) continue;
+      nodes.push_back(c.node());
+      if (is_good_on(there, node_id{c.node()}) && is_good_on(here, node_id{c.node()}))
+        good.push_back(c.node());
+    }
+  if (good.empty()) return false;
+  for (auto& one : *vm.mutable_disks())
+    put_copies(one, nodes, good, vm.copies_generation(), now_ms);
+  put_copies(disk, nodes, good, vm.copies_generation(), now_ms);
+  return true;
+}
+
+}  // namespace
+
+int place_of(const pb::Vm& vm, std::string_view name) {
+  for (int i = 0; i < vm.disks_size(); ++i) {
+    const auto& disk = vm.disks(i);
+    const auto& its = disk.name().empty() ? vm.spec().name() : disk.name();
+    if (disk.image().empty() && its == name) return i;
+  }
+  return -1;
+}
+
+bool may_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
+  const auto& there = disk.disk().copies();
+  if (disk.doubted()) return false;  // shows when a VM starts from it
+  if (there.empty()) return true;
+  if (vm.disks().empty()) return vm.node() == 0 || is_good_on(there, node_id{vm.node()});
+  const auto& own = vm.disks(0).copies();
+  const auto goods = std::count_if(own.begin(), own.end(), is_good);
+  // What an unclean end has left may differ from copy to copy.
+  return (!disk.open() || goods <= 1) && std::all_of(own.begin(), own.end(), [&](const auto& c) {
+           return !is_good(c) || is_good_on(there, node_id{c.node()});
+         });
+}
+
+bool is_due_to_join(const pb::Vm& vm, const pb::NamedDisk& disk) {
+  const auto& joining = vm.joining();
+  const bool is_told =
+      std::find(joining.begin(), joining.end(), disk.disk().name()) != joining.end();
+  return !is_told && may_join(vm, disk);
+}
+
+bool rests(const pb::Vm& vm) noexcept {
+  return vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED &&
+         !vm.has_suspension();
+}
+
+bool join(pb::Vm& vm, const pb::NamedDisk& from, std::int64_t now_ms) {
+  pb::Disk disk = from.disk();
+  vm.set_copies_generation(std::max(vm.copies_generation(), from.generation()) + 1);
+  if (!agree_on_copies(vm, disk, now_ms)) return false;
+  auto& spec = *vm.mutable_spec();
+  spec.set_attached_bytes(spec.attached_bytes() + disk.bytes());
+  if (spec.copies() == 0) {
+    const auto usual = usual_copies(spec);
+    spec.set_copies(usual == 1 || from.copies() == 0 ? usual : from.copies());
+  }
+  vm.set_disks_open(vm.disks_open() || from.open());
+  *vm.add_disks() = std::move(disk);
+  if (from.doubted()) doubt_copies(vm, vm.copies_generation());
+  return true;
+}
+
+pb::NamedDisk take_out(pb::Vm& vm, int place, std::int64_t now_ms) {
+  pb::NamedDisk out;
+  auto& disk = *out.mutable_disk();
+  disk = vm.disks(place);
+  auto& spec = *vm.mutable_spec();
+  if (disk.name().empty()) {
+    disk.set_name(spec.name());
+    spec.clear_disk_bytes();
+  } else {
+    spec.set_attached_bytes(spec.attached_bytes() - disk.bytes());
+  }
+  out.set_key(disk_key(spec.tenant(), disk.name()));
+  out.set_generation(vm.copies_generation());
+  out.set_open(vm.disks_open());
+  out.set_doubted(is_unsure_of_copies(vm) && disk.copies_size() > 1);
+  out.set_since_ms(now_ms);
+  out.set_copies(spec.copies());
+  disk.clear_leaving();
+  vm.mutable_disks()->DeleteSubrange(place, 1);
+  if (vm.disks().empty()) vm.clear_disks_open();
+  return out;
+}
+
+void refit(const at_work& w, pb::Vm& vm) {
+  auto& all = w.vms_and_nodes;
+  for (int i = vm.disks_size(); i-- > 0;) {
+    if (!vm.disks(i).leaving()) continue;
+    auto disk = take_out(vm, i, w.time_ms);
+    note(vm, w.now(), make_reason(reason::GAVE_DISK, {}, {disk.disk().name()}));
+    all.put_disk(std::move(disk));
+  }
+  const auto names = vm.joining();
+  vm.clear_joining();
+  vm.clear_disks_reason();
+  for (const auto& name : names) {
+    const auto key = disk_key(vm.spec().tenant(), name);
+    const auto* disk = all.loose_disks().find(key);
+    if (disk == nullptr || disk->waits_for() != vm.spec().name() || !may_join(vm, *disk) ||
+        !join(vm, *disk, w.time_ms))
+      continue;  // whoever leads offers it again
+    note(vm, w.now(), make_reason(reason::GOT_DISK, {}, {name}));
+    all.remove_disk(key);
+  }
+  if (vm.disks().empty() || vm.node() == 0) return;
+  settle(vm);
+  add_copies(all.inventory(), vm, w.time_ms);
+  for (const auto& c : vm.disks(0).copies()) withdraw_removals(all, vm, node_id{c.node()});
+}
+
+void release_waiting(fleet& all, const pb::Vm& vm) {
+  for (const auto& name : vm.joining()) {
+    const auto* disk = all.loose_disks().find(disk_key(vm.spec().tenant(), name));
+    if (disk == nullptr || disk->waits_for() != vm.spec().name()) continue;
+    auto free = *disk;
+    free.clear_waits_for();
+    all.put_disk(std::move(free));
+  }
+}
+
+}  // namespace blixard::state

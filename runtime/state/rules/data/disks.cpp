@@ -1,0 +1,487 @@
+// See disks.hpp.
+#include "runtime/state/rules/data/disks.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+using copies = google::protobuf::RepeatedPtrField<pb::Disk::Copy>;
+
+constexpr std::size_t loose_disks_max = 100'000;
+
+std::string disk_label(std::string_view name) { return "disk " + quote(name); }
+
+std::string nodes_text(const copies& all) {
+  std::string out;
+  for (const auto& c : all)
+    if (is_good(c)) out += (out.empty() ? "node " : ", ") + std::to_string(c.node());
+  return out.empty() ? "no node" : out;
+}
+
+class disk_commands : at_work {
+ public:
+  explicit disk_commands(const at_work& w) : at_work(w) {}
+
+  void create(const pb::DiskCreate& request, pb::Answer& answer);
+  void attach(const pb::DiskAttach& request, pb::Answer& answer);
+  void detach(const pb::DiskRef& request, pb::Answer& answer);
+  void set(const pb::DiskSet& request, pb::Answer& answer);
+  void remove(const pb::DiskRef& request, pb::Answer& answer);
+
+ private:
+  void attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
+  void attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm, pb::Answer& answer);
+  void stay(const pb::Vm& vm, int place, pb::Answer& answer);
+  void limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm, pb::Answer& answer);
+  void stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer);
+  [[nodiscard]] bool is_sure(const pb::Vm& vm, pb::Answer& answer) const;
+  [[nodiscard]] bool have_room(const copies& there, std::uint64_t bytes, pb::Answer& answer) const;
+  void show(const pb::NamedDisk& disk, pb::Answer& answer) const {
+    *answer.mutable_disks()->add_items() = disk;
+  }
+};
+
+void refuse_unknown_disk(std::string_view tenant, std::string_view name, pb::Answer& answer) {
+  std::string what = "there is no " + disk_label(name);
+  if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
+  refuse(answer, errc::not_found, std::move(what), "see `disk list`");
+}
+
+/// The hint for who needs a disk that this VM has.
+std::string detach_hint(const at_work& w, const pb::Vm& user, const std::string& disk) {
+  std::string detach = "`disk detach " + disk + "` first";
+  if (!user.disks(place_of(user, disk)).leaving()) return detach;
+  return w.worded(
+      "it is being detached: try again when its guest has let it go, or after "
+      "`vm stop " +
+          user.spec().name() + "`",
+      std::move(detach));
+}
+
+/// Its node may have begun to change its disks: by what it knew before.
+void wants_others(pb::Vm& vm) { vm.set_copies_generation(vm.copies_generation() + 1); }
+
+bool disk_commands::is_sure(const pb::Vm& vm, pb::Answer& answer) const {
+  if (!is_unsure_of_copies(vm)) return true;
+  refuse(
+      answer, errc::invalid_state,
+      worded(
+          "the newest copy of the disks of " + vm_label(vm) + " is not known until the VM starts",
+          "which copy of the disks of " + vm_label(vm) + " is the newest shows when it starts"),
+      "`vm start " + vm.spec().name() + "` first");
+  return false;
+}
+
+/// Nodes that have the disk already count as others do: it is new there, or grows.
+bool disk_commands::have_room(const copies& there, std::uint64_t bytes, pb::Answer& answer) const {
+  for (const auto& c : there) {
+    const auto* n = vms_and_nodes.inventory().find(node_id{c.node()});
+    if (n == nullptr || n->capacity.disk_bytes == 0 ||
+        n->capacity.disk_bytes >= n->allocated.disk_bytes + bytes)
+      continue;
+    const auto free =
+        n->capacity.disk_bytes - std::min(n->capacity.disk_bytes, n->allocated.disk_bytes);
+    refuse(answer, errc::unplaceable,
+           "node " + std::to_string(c.node()) + " has " + size_text(free) + " of disk left, and " +
+               size_text(bytes) + " are needed there");
+    return false;
+  }
+  return true;
+}
+
+void disk_commands::create(const pb::DiskCreate& request, pb::Answer& answer) {
+  const std::string tenant{tenant_or_default(request.tenant())};
+  const auto& name = request.name();
+  for (const auto* text : {&name, &tenant})
+    if (!is_dns_label(*text))
+      return refuse(answer, errc::invalid_argument, quote(*text) + name_rule);
+  if (request.bytes() == 0 || request.bytes() > spec_limits::disk_max)
+    return refuse(answer, errc::invalid_argument,
+                  "a disk has 1 byte to " + size_text(spec_limits::disk_max));
+  if (request.copies() > copies_max)
+    return refuse(answer, errc::invalid_argument,
+                  "copies is " + std::to_string(request.copies()) + ", at most " +
+                      std::to_string(copies_max));
+  if (!is_disk_name_free(vms_and_nodes, tenant, name, answer)) return;
+  if (vms_and_nodes.loose_disks().items().size() >= loose_disks_max)
+    return refuse(
+        answer, errc::quota_exceeded,
+        "there are " + std::to_string(loose_disks_max) + " disks that no VM has, the most");
+  pb::NamedDisk disk;
+  disk.set_key(disk_key(tenant, name));
+  disk.set_since_ms(time_ms);
+  disk.mutable_disk()->set_name(name);
+  disk.mutable_disk()->set_bytes(request.bytes());
+  disk.mutable_disk()->set_id(made_disk_id(applied, time_ms, disk.key()));
+  disk.set_copies(request.copies());
+  if (!tables.has_room(disk.ByteSizeLong(), answer) ||
+      !all_admit(*this, {tenant, 0, {0, 0, request.bytes()}}, answer))
+    return;
+  show(disk, answer);
+  vms_and_nodes.put_disk(std::move(disk));
+}
+
+void disk_commands::attach(const pb::DiskAttach& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = vms_and_nodes.vm(tenant, request.vm());
+  const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
+  if (found == nullptr) {
+    const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
+    if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
+    if (const int place = place_of(*user, request.name());
+        user == vm && user->disks(place).leaving())
+      return stay(*user, place, answer);
+    return refuse(answer, errc::invalid_state,
+                  vm_label(*user) + " has " + disk_label(request.name()),
+                  detach_hint(*this, *user, request.name()));
+  }
+  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  if (!found->waits_for().empty() && found->waits_for() != request.vm())
+    return refuse(answer, errc::invalid_state,
+                  disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
+                  "`disk detach " + request.name() + "` first");
+  if (!is_no_test(*vm, answer) || !is_sure(*vm, answer) || !has_real_disks(*vm, answer) ||
+      !has_no_saved_memory(*vm, answer))
+    return;
+  if (found->doubted() && (!vm->disks().empty() || !rests(*vm)))
+    return refuse(answer, errc::invalid_state,
+                  worded("the newest copy of " + disk_label(request.name()) +
+                             " is not known until a VM starts with it as its only disk",
+                         "which copy of " + disk_label(request.name()) +
+                             " is the newest shows when a VM starts from it alone"),
+                  "attach it to a VM that is stopped and has no disk, and start that");
+  if (vm->disks_size() + vm->joining_size() >= vm_disks_max)
+    return refuse(answer, errc::invalid_state,
+                  vm_label(*vm) + " has " + std::to_string(vm_disks_max) + " disks, the most");
+  const auto disk = *found;  // which is about to change
+  rests(*vm) ? attach_at_rest(disk, *vm, answer) : attach_while_it_runs(disk, *vm, answer);
+}
+
+void disk_commands::attach_at_rest(const pb::NamedDisk& disk, const pb::Vm& vm,
+                                   pb::Answer& answer) {
+  const auto& name = disk.disk().name();
+  pb::Vm next = vm;
+  if (next.disks().empty() && next.node() != 0) {  // it goes where the disk is
+    leave_files(next, false);
+    next.set_node(0);
+  }
+  if (!join(next, disk, time_ms))
+    return refuse(answer, errc::invalid_state,
+                  disk_label(name) + " is on " + nodes_text(disk.disk().copies()) + ", and " +
+                      vm_label(vm) + " has its own on " + nodes_text(vm.disks(0).copies()),
+                  "`vm start " + vm.spec().name() +
+                      worded("` first: the disk is then copied to the node where the VM runs",
+                             "` first: then it is copied to where that runs"));
+  const bool is_new = disk.disk().copies().empty();
+  if (is_new && !have_room(next.disks(0).copies(), disk.disk().bytes(), answer)) return;
+  next.set_generation(vm.generation() + 1);
+  note(next, now(), make_reason(reason::GOT_DISK, {}, {name}));
+  // What a node was to delete of it, and has not yet, is wanted again.
+  for (const auto& c : next.disks(0).copies())
+    withdraw_removals(vms_and_nodes, next, node_id{c.node()});
+  vms_and_nodes.remove_disk(disk.key());
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+/// Also again: its copies may have come to where the VM's are.
+void disk_commands::attach_while_it_runs(const pb::NamedDisk& disk, const pb::Vm& vm,
+                                         pb::Answer& answer) {
+  const auto& name = disk.disk().name();
+  if (!disk.disk().base().empty() && disk.disk().format().empty())
+    return refuse(
+        answer, errc::invalid_state,
+        disk_label(name) +
+            worded(" has yet to be created from its image, which happens when its VM starts",
+                   " begins as an image, which is copied when its VM starts"),
+        "`vm stop " + vm.spec().name() + "` first");
+  if (disk.disk().copies().empty() && !vm.disks().empty() &&
+      !have_room(vm.disks(0).copies(), disk.disk().bytes(), answer))
+    return;
+  pb::Vm next = vm;
+  if (disk.waits_for().empty()) {
+    auto waits = disk;
+    waits.set_waits_for(vm.spec().name());
+    vms_and_nodes.put_disk(std::move(waits));
+    note(next, now(), make_reason(reason::IS_TO_GET_DISK, {}, {name}));
+  }
+  const auto& joining = vm.joining();
+  if (may_join(vm, disk) && std::find(joining.begin(), joining.end(), name) == joining.end()) {
+    next.add_joining(name);
+    wants_others(next);
+  }
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+/// It was to leave, and has not yet.
+void disk_commands::stay(const pb::Vm& vm, int place, pb::Answer& answer) {
+  pb::Vm next = vm;
+  next.mutable_disks(place)->clear_leaving();
+  wants_others(next);
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+void disk_commands::stop_waiting(const pb::NamedDisk& disk, pb::Answer& answer) {
+  auto next = disk;
+  const std::string tenant = tenant_of_disk(disk);
+  if (const auto vm = vms_and_nodes.vm(tenant, disk.waits_for())) {
+    pb::Vm without = *vm;
+    auto& joining = *without.mutable_joining();
+    joining.erase(std::remove(joining.begin(), joining.end(), disk.disk().name()), joining.end());
+    wants_others(without);
+    if (joining.size() != vm->joining_size()) vms_and_nodes.put_vm(std::move(without));
+  }
+  next.clear_waits_for();
+  show(next, answer);
+  vms_and_nodes.put_disk(std::move(next));
+}
+
+void disk_commands::detach(const pb::DiskRef& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = vms_and_nodes.vm_with_disk(tenant, request.name());
+  if (!vm) {
+    const auto* loose = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
+    if (loose == nullptr) return refuse_unknown_disk(tenant, request.name(), answer);
+    return loose->waits_for().empty() ? show(*loose, answer) : stop_waiting(*loose, answer);
+  }
+  if (!is_sure(*vm, answer) || !has_real_disks(*vm, answer) || !has_no_saved_memory(*vm, answer))
+    return;
+  const int place = place_of(*vm, request.name());
+  pb::Vm next = *vm;
+  if (rests(*vm)) {
+    auto disk = take_out(next, place, time_ms);
+    next.set_generation(vm->generation() + 1);
+    note(next, now(), make_reason(reason::GAVE_DISK, {}, {request.name()}));
+    vms_and_nodes.put_vm(std::move(next));
+    show(disk, answer);
+    return vms_and_nodes.put_disk(std::move(disk));
+  }
+  if (vm->desired() == pb::DESIRED_DELETED)
+    return refuse(answer, errc::invalid_state,
+                  vm_label(*vm) + " is being deleted" +
+                      (vm->keep_disks() ? ", and leaves its disks" : " with its disks"));
+  if (vm->disks(place).name().empty())
+    return refuse(
+        answer, errc::invalid_state,
+        vm_label(*vm) + " is " + std::string{phase_name(vm->phase())} +
+            worded(": the disk that it was created with can only be detached while it is stopped",
+                   ", and keeps the disk that it was created with while it is"),
+        "`vm stop " + vm->spec().name() + "` first");
+  if (!vm->disks(place).leaving()) {
+    next.mutable_disks(place)->set_leaving(true);
+    wants_others(next);
+    note(next, now(), make_reason(reason::IS_TO_GIVE_DISK, {}, {request.name()}));
+  }
+  show(as_named(next, place), answer);
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+/// `vm`: that has it; null: none has.
+void disk_commands::limit(const pb::DiskSet& request, pb::NamedDisk disk, const pb::Vm* vm,
+                          pb::Answer& answer) {
+  if (const auto ok = check_limits(request.io()); !ok)
+    return refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+  auto& io = *disk.mutable_disk()->mutable_io();
+  change_limits(io, request.io());
+  show(disk, answer);
+  if (vm == nullptr) return vms_and_nodes.put_disk(std::move(disk));
+  pb::Vm next = *vm;
+  *next.mutable_disks(place_of(*vm, request.name()))->mutable_io() = io;
+  note(next, now(),
+       make_reason(reason::DISK_LIMITED, {io.iops(), io.bandwidth()}, {request.name()}));
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+void disk_commands::set(const pb::DiskSet& request, pb::Answer& answer) {
+  const std::string tenant{tenant_or_default(request.tenant())};
+  const auto* found = vms_and_nodes.loose_disks().find(disk_key(tenant, request.name()));
+  const auto vm = found != nullptr ? nullptr : vms_and_nodes.vm_with_disk(tenant, request.name());
+  if (found == nullptr && !vm) return refuse_unknown_disk(tenant, request.name(), answer);
+  const int place = vm ? place_of(*vm, request.name()) : 0;
+  if (level() >= devices_level && request.has_io() && request.bytes() == 0)
+    return limit(request, vm ? as_named(*vm, place) : *found, vm.get(), answer);
+  if (vm && !has_no_saved_memory(*vm, answer)) return;
+  const pb::Disk& old = vm ? vm->disks(place) : found->disk();
+  if (request.bytes() < old.bytes() || request.bytes() > spec_limits::disk_max)
+    return refuse(answer, errc::invalid_argument,
+                  disk_label(request.name()) + " has " + size_text(old.bytes()) +
+                      ": it can only grow, to " + size_text(spec_limits::disk_max) + " at most");
+  const auto more = request.bytes() - old.bytes();
+  if (!have_room(old.copies(), more, answer) ||
+      !all_admit(*this, {tenant, 0, {0, 0, more}}, answer))
+    return;
+  pb::NamedDisk shown = found != nullptr ? *found : as_named(*vm, place);
+  shown.mutable_disk()->set_bytes(request.bytes());
+  show(shown, answer);
+  if (!vm) return vms_and_nodes.put_disk(std::move(shown));
+  pb::Vm next = *vm;
+  next.mutable_disks(place)->set_bytes(request.bytes());
+  auto& spec = *next.mutable_spec();
+  if (old.name().empty())
+    spec.set_disk_bytes(request.bytes());
+  else
+    spec.set_attached_bytes(spec.attached_bytes() + more);
+  note(next, now(), make_reason(reason::DISK_GROWS, {request.bytes()}, {request.name()}));
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+void disk_commands::remove(const pb::DiskRef& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto key = disk_key(tenant, request.name());
+  const auto* found = vms_and_nodes.loose_disks().find(key);
+  if (found == nullptr) {
+    const auto user = vms_and_nodes.vm_with_disk(tenant, request.name());
+    if (!user) return refuse_unknown_disk(tenant, request.name(), answer);
+    return refuse(answer, errc::invalid_state,
+                  vm_label(*user) + " has " + disk_label(request.name()),
+                  detach_hint(*this, *user, request.name()) +
+                      (level() < attached_stay_level ? "; deleting the VM deletes its disks" : ""));
+  }
+  if (!found->waits_for().empty())
+    return refuse(answer, errc::invalid_state,
+                  disk_label(request.name()) + " is to go to VM " + quote(found->waits_for()),
+                  "`disk detach " + request.name() + "` first");
+  removal_lists lists;
+  for (const auto& c : found->disk().copies()) lists[node_id{c.node()}] = {found->disk().id()};
+  vms_and_nodes.remove_disk(key);
+  ask_for_removals(vms_and_nodes, lists);
+  answer.mutable_done();
+}
+
+// ---------------------------------------------------------------- queries
+
+void show_disk(const machine::tables& t, const pb::DiskRef& q, const rights& asker,
+               pb::Answer& out) {
+  const auto tenant = tenant_or_default(q.tenant());
+  if (!asker.sees(tenant)) return refuse_unknown_disk(tenant, q.name(), out);
+  if (const auto* loose = t.vms_and_nodes.loose_disks().find(disk_key(tenant, q.name()))) {
+    *out.mutable_disks()->add_items() = *loose;
+    return;
+  }
+  const auto vm = t.vms_and_nodes.vm_with_disk(tenant, q.name());
+  if (!vm) return refuse_unknown_disk(tenant, q.name(), out);
+  *out.mutable_disks()->add_items() = as_named(*vm, place_of(*vm, q.name()));
+}
+
+}  // namespace
+
+std::string disk_key(std::string_view tenant, std::string_view name) {
+  std::string out{tenant};
+  return (out += '/') += name;
+}
+
+pb::NamedDisk as_named(const pb::Vm& vm, int place) {
+  pb::NamedDisk out;
+  *out.mutable_disk() = vm.disks(place);
+  if (out.disk().name().empty()) out.mutable_disk()->set_name(vm.spec().name());
+  out.set_key(disk_key(vm.spec().tenant(), out.disk().name()));
+  out.set_vm(vm.spec().name());
+  if (vm.has_verifying()) *out.mutable_verifying() = vm.verifying();
+  const auto& compared = vm.verified().disks();
+  if (std::ranges::find(compared, out.disk().id()) != compared.end())
+    *out.mutable_verified() = vm.verified();
+  return out;
+}
+
+bool has_real_disks(const pb::Vm& vm, pb::Answer& answer) {
+  if (vm.backend() != pb::BACKEND_PROCESS && vm.spec().backend() != pb::BACKEND_PROCESS)
+    return true;
+  refuse(answer, errc::invalid_state, vm_label(vm) + " is a process, which has no disks");
+  return false;
+}
+
+bool is_disk_name_free(const fleet& all, std::string_view tenant, std::string_view name,
+                       pb::Answer& answer) {
+  const auto user = all.vm_with_disk(tenant, name);
+  if (!user && all.loose_disks().find(disk_key(tenant, name)) == nullptr) return true;
+  refuse(answer, errc::already_exists, "there is a " + disk_label(name),
+         user ? vm_label(*user) + " has it; choose another name"
+              : "choose another name, or `disk delete " + std::string{name} + "`");
+  return false;
+}
+
+void keep_disks(fleet& all, const pb::Vm& vm, std::int64_t now_ms) {
+  pb::Vm rest = vm;
+  for (int i = rest.disks_size(); i-- > 0;)
+    if (outlives(vm, vm.disks(i))) all.put_disk(take_out(rest, i, now_ms));
+}
+
+void forget_loose_copies(fleet& all, node_id node, std::int64_t now_ms) {
+  std::vector<pb::NamedDisk> there;
+  all.loose_disks().items().for_each([&](const disk_table::item& i) {
+    const auto& known = i.message->disk().copies();
+    const bool other = std::any_of(known.begin(), known.end(), [&](const auto& c) {
+      return is_good(c) && c.node() != node.value();
+    });
+    // Its file may be there though its log is not, and be the newest.
+    if (other && is_good_on(known, node) && !i.message->doubted()) there.push_back(*i.message);
+  });
+  for (auto& disk : there) {
+    for (auto& c : *disk.mutable_disk()->mutable_copies()) {
+      if (c.node() != node.value()) continue;
+      c.set_state(pb::Disk::COPY_OUT);
+      c.set_since_ms(now_ms);
+    }
+    disk.set_generation(disk.generation() + 1);
+    all.put_disk(std::move(disk));
+  }
+}
+
+const noun& disk_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun disks{
+      .commands = {{c::kDiskCreateFieldNumber, 1, proposer::client, room::asked,
+                    needs::its_operator, run<&c::disk_create, &disk_commands::create>},
+                   {c::kDiskAttachFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::disk_attach, &disk_commands::attach>},
+                   {c::kDiskDetachFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::disk_detach, &disk_commands::detach>},
+                   {c::kDiskSetFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::disk_set, &disk_commands::set>},
+                   {c::kDiskDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::disk_delete, &disk_commands::remove>}},
+      .queries = {{.field = q::kDiskShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::disk_show, show_disk>},
+                  {.field = q::kDiskListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options& options) -> std::unique_ptr<listing> {
+                     return std::make_unique<named_listing<disk_table, pb::DiskItems>>(
+                         pb::Answer::kDisksFieldNumber, t.vms_and_nodes.loose_disks(),
+                         query.disk_list().limit(), query.disk_list().after(),
+                         [asker = options.of_asker](const auto& i) {
+                           const std::string_view key = i.message->key();
+                           return asker.sees(key.substr(0, key.find('/')))
+                                      ? i.message->SerializeAsString()
+                                      : std::string{};
+                         });
+                   }}}};
+  return disks;
+}
+
+}  // namespace blixard::state

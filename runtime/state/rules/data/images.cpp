@@ -1,0 +1,609 @@
+// See images.hpp.
+#include "runtime/state/rules/data/images.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/vm/tpm_and_windows.hpp"
+#include "runtime/state/rules/vm/warm.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t images_max = 10'000;
+constexpr std::size_t hash_bytes = 32;
+constexpr int users_shown_max = 100;
+constexpr std::int64_t unused_for_ms = 24 * 3'600'000;  // then nobody uploads the others any more
+constexpr double nearly_as_good = 0.1;                  // of a node's free share
+
+const image_table& images(const machine::tables& t) { return std::get<image_table>(t.all); }
+
+/// Null: there is none that who asks may see.
+const pb::Image* seen(const machine::tables& t, std::string_view name, const rights& asker) {
+  const auto* image = images(t).find(name);
+  return image != nullptr && sees(asker, *image) ? image : nullptr;
+}
+
+std::string disk_of_clone(const pb::ImageFile& file, std::string_view vm) {
+  return file.disk() + "-" + std::string{vm};
+}
+
+std::string disk_name(const at_work& w, const pb::Image& image, const pb::ImageFile& file,
+                      const pb::VmSpec& vm) {
+  auto clone = disk_of_clone(file, vm.name());
+  if (!image.passing() || w.level() < restored_level) return clone;
+  const auto tenant = tenant_or_default(vm.tenant());
+  const bool is_taken =
+      w.vms_and_nodes.vm_with_disk(tenant, file.disk()) ||
+      w.vms_and_nodes.loose_disks().find(disk_key(tenant, file.disk())) != nullptr;
+  return is_taken && !file.disk().ends_with("-" + vm.name()) ? clone : file.disk();
+}
+
+constexpr std::array<std::string_view, 2> formats{"raw", "qcow2"};
+
+const char* image_kind(const pb::Image& image) {
+  return image.has_source() ? "snapshot " : "image ";
+}
+std::string label(const pb::Image& image) { return image_kind(image) + quote(image.name()); }
+
+void refuse_unknown_image(std::string_view name, pb::Answer& answer) {
+  refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+}
+
+bool is_known(const pb::ImageFile& file, std::uint64_t node) {
+  return std::ranges::find(file.nodes(), node) != file.nodes().end();
+}
+
+/// Those of its disks, then those of its memory.
+const pb::ImageFile& file_at(const pb::Image& image, int place) {
+  return place < image.files_size() ? image.files(place)
+                                    : image.memory_files(place - image.files_size());
+}
+pb::ImageFile& file_at(pb::Image& image, int place) {
+  return place < image.files_size() ? *image.mutable_files(place)
+                                    : *image.mutable_memory_files(place - image.files_size());
+}
+
+/// VMs with a disk that is still to be made of one of its files.
+std::set<vm_id> waiting_for(const fleet& all, const pb::Image& image) {
+  std::set<vm_id> out;
+  for (const auto& file : image.files())
+    out.merge(std::set<vm_id>{all.by<image_index>().to_begin_as(file.hash())});
+  return out;
+}
+
+/// Those, and VMs that name the image.
+std::set<vm_id> users_of(const fleet& all, const pb::Image& image) {
+  auto out = waiting_for(all, image);
+  if (!image.passing()) out.merge(std::set<vm_id>{all.by<image_index>().named(image.name())});
+  return out;
+}
+
+/// VMs that began as it, or will, or have it in a drive. A name alone may be that of an image that
+/// has gone.
+std::set<vm_id> made_of(const fleet& all, const pb::Image& image) {
+  auto out = waiting_for(all, image);
+  for (const auto& file : image.files())
+    out.merge(std::set<vm_id>{all.by<image_index>().began_as(file.hash())});
+  out.merge(std::set<vm_id>{all.by<image_index>().in_drive(image.name())});
+  return out;
+}
+
+pb::Image shown(const machine::tables& t, const pb::Image& image, const rights& asker) {
+  pb::Image out = image;
+  for (const auto id : made_of(t.vms_and_nodes, image))
+    if (const auto vm = t.vms_and_nodes.vm(id);
+        vm && asker.sees(vm->spec().tenant()) && out.used_by_size() < users_shown_max)
+      out.add_used_by(vm->spec().tenant() + "/" + vm->spec().name());
+  return out;
+}
+
+class image_commands : at_work {
+ public:
+  explicit image_commands(const at_work& w) : at_work(w) {}
+
+  void add(const pb::ImageAdd& request, pb::Answer& answer);
+  void files(const pb::ImageFiles& told, pb::Answer& answer);
+  void remove(const std::string& name, pb::Answer& answer);
+  void restore(const pb::SnapshotRestore& request, pb::Answer& answer);
+  [[nodiscard]] bool is_needed(const pb::Image& image) const {
+    return !waiting_for(vms_and_nodes, image).empty() || !disk_to_begin_as(image).empty();
+  }
+
+ private:
+  [[nodiscard]] image_table& table() const { return std::get<image_table>(tables.all); }
+  [[nodiscard]] int count_files(const pb::Image& image) const {
+    return image.files_size() + (level() >= warm_level ? image.memory_files_size() : 0);
+  }
+  [[nodiscard]] bool is_sound(const pb::Image& image, pb::Answer& answer) const;
+  void note_boot(pb::SnapshotSource& source) const;
+  [[nodiscard]] bool may_restore(const pb::Vm& vm, const pb::Image& image,
+                                 pb::Answer& answer) const;
+  [[nodiscard]] bool has_passed(const pb::Image& image) const;
+  [[nodiscard]] std::string disk_to_begin_as(const pb::Image& image) const;
+  [[nodiscard]] pb::Image without_shared_files(const pb::Image& image) const;
+  [[nodiscard]] std::string disk_id(const pb::SnapshotRestore& request, int place) const;
+};
+
+bool image_commands::is_sound(const pb::Image& image, pb::Answer& answer) const {
+  const auto with_vm =
+      level() >= named_with_vm_level ? snapshot_name::parse(image.name()) : std::nullopt;
+  const bool is_its_vms = with_vm && with_vm->vm == image.source().vm() &&
+                          with_vm->tenant == tenant_or_default(image.source().tenant());
+  if (!is_dns_label(image.name()) && !is_its_vms) {
+    refuse(answer, errc::invalid_argument, "image " + quote(image.name()) + name_rule);
+    return false;
+  }
+  if (level() >= rights_level && !image.tenant().empty() && !is_dns_label(image.tenant())) {
+    refuse(answer, errc::invalid_argument, "tenant " + quote(image.tenant()) + name_rule);
+    return false;
+  }
+  const bool sound = image.files_size() > 0 && image.files_size() <= vm_disks_max &&
+                     std::ranges::all_of(image.files(), [](const pb::ImageFile& f) {
+                       return f.hash().size() == hash_bytes && f.disk_bytes() != 0 &&
+                              f.disk_bytes() <= spec_limits::disk_max &&
+                              std::ranges::find(formats, f.format()) != formats.end();
+                     });
+  if (!sound)
+    refuse(answer, errc::invalid_argument, label(image) + " has no files, or unusable ones");
+  return sound;
+}
+
+/// What its VM boots that is on none of its disks: a clone of it boots that, too.
+void image_commands::note_boot(pb::SnapshotSource& source) const {
+  const auto vm = vms_and_nodes.vm(vm_id{source.vm_id()});
+  if (!vm) return;
+  source.set_tpm(vm->spec().tpm());
+  source.set_os(vm->spec().os());
+  source.set_hardware(vm->spec().hardware());
+  source.set_kernel(vm->spec().qemu().kernel());
+  source.set_initrd(vm->spec().qemu().initrd());
+  source.set_append(vm->spec().qemu().append());
+  source.set_firmware(vm->spec().firmware());
+}
+
+void image_commands::add(const pb::ImageAdd& request, pb::Answer& answer) {
+  pb::Image image = request.image();
+  image.clear_used_by();
+  if (!is_sound(image, answer)) return;
+  const auto* old = table().find(image.name());
+  const auto same = [](const pb::ImageFile& a, const pb::ImageFile& b) {
+    return a.hash() == b.hash() && a.disk() == b.disk();
+  };
+  const bool is_anothers =
+      old != nullptr && level() >= rights_level && tenant_of(*old) != tenant_of(image);
+  const bool has_other_memory =
+      old != nullptr && level() >= warm_level &&
+      !std::ranges::equal(old->memory_files(), image.memory_files(), same);
+  if (is_anothers || has_other_memory ||
+      (old != nullptr && !std::ranges::equal(old->files(), image.files(), same)))
+    return refuse(answer, errc::already_exists, "there is an " + label(*old),
+                  "choose another name, or `image delete " + image.name() + "` first");
+  if (old != nullptr) {  // the same command came twice, or another one for the same files
+    *answer.mutable_images()->add_items() = *old;
+    return finish_task(*this, request.task());
+  }
+  if (!may_finish(*this, request.task(), answer) || !describe_memory(*this, image, answer)) return;
+  if (table().items().size() >= images_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "there are " + std::to_string(images_max) + " images, the most");
+  if (!tables.has_room(image.ByteSizeLong(), answer)) return;
+  image.set_created_ms(time_ms);
+  image.set_created_index(applied.value());
+  if (level() >= own_system_level && image.has_source()) note_boot(*image.mutable_source());
+  for (int f = 0; f < count_files(image); ++f) {
+    auto& file = file_at(image, f);
+    file.clear_nodes();
+    file.add_nodes(request.node());
+  }
+  *answer.mutable_images()->add_items() = image;
+  table().put(std::move(image));
+  finish_task(*this, request.task());
+}
+
+/// What a node has, and what it has lost, whichever images name it.
+void image_commands::files(const pb::ImageFiles& told, pb::Answer& answer) {
+  const auto node = vms_and_nodes.node(node_id{told.node()});
+  if (!node || node->incarnation() != told.incarnation())
+    return refuse(answer, errc::conflict,
+                  "node " + std::to_string(told.node()) + " is not there as that incarnation");
+  const std::set<std::string_view> here(told.here().begin(), told.here().end());
+  const std::set<std::string_view> gone(told.gone().begin(), told.gone().end());
+  std::vector<pb::Image> changed;
+  table().items().for_each([&](const image_table::item& i) {
+    pb::Image now;
+    for (int f = 0; f < count_files(*i.message); ++f) {
+      const auto& file = file_at(*i.message, f);
+      const bool is_new = here.contains(file.hash()) && !is_known(file, told.node());
+      const bool is_lost = gone.contains(file.hash()) && is_known(file, told.node());
+      if (!is_new && !is_lost) continue;
+      if (now.name().empty()) now = *i.message;
+      auto& nodes = *file_at(now, f).mutable_nodes();
+      if (is_new)
+        nodes.Add(told.node());
+      else
+        nodes.erase(std::remove(nodes.begin(), nodes.end(), told.node()), nodes.end());
+    }
+    if (!now.name().empty()) changed.push_back(std::move(now));
+  });
+  for (auto& image : changed) table().put(std::move(image));
+  for (const auto& name : told.passing())
+    if (const auto* image = table().find(name); image != nullptr && has_passed(*image))
+      table().erase(name);
+  answer.mutable_done();
+}
+
+/// Of a backup that is put back: its disk has been written to, or nobody has made one of it.
+bool image_commands::has_passed(const pb::Image& image) const {
+  if (!image.passing() || !waiting_for(vms_and_nodes, image).empty() ||
+      !disk_to_begin_as(image).empty())
+    return false;
+  // Not one that another restore of the same backup has made before.
+  const auto is_its = [&](vm_id id) {
+    return vms_and_nodes.vm(id)->created_index() > image.created_index();
+  };
+  return time_ms - image.created_ms() > unused_for_ms ||
+         std::ranges::all_of(image.files(), [&](const pb::ImageFile& f) {
+           return std::ranges::any_of(vms_and_nodes.by<image_index>().began_as(f.hash()), is_its);
+         });
+}
+
+/// Disks begin as files, by their hashes: one that another image keeps on some node stays.
+pb::Image image_commands::without_shared_files(const pb::Image& image) const {
+  pb::Image out = image;
+  auto& files = *out.mutable_files();
+  table().items().for_each([&](const image_table::item& i) {
+    const pb::Image& other = *i.message;
+    if (other.passing() || other.name() == image.name()) return;
+    const auto is_shared = [&](const pb::ImageFile& file) {
+      return std::ranges::any_of(other.files(), [&](const pb::ImageFile& f) {
+        return f.hash() == file.hash() && !f.nodes().empty();
+      });
+    };
+    files.erase(std::remove_if(files.begin(), files.end(), is_shared), files.end());
+  });
+  return out;
+}
+
+void image_commands::remove(const std::string& name, pb::Answer& answer) {
+  const auto* old = seen(tables, name, tables.of_asker);
+  if (old == nullptr) return refuse_unknown_image(name, answer);
+  if (!is_in_no_drive(*this, *old, answer)) return;
+  const bool own_copies = level() >= own_copies_level;
+  const auto going = own_copies ? without_shared_files(*old) : *old;
+  const auto users =
+      own_copies ? waiting_for(vms_and_nodes, going) : users_of(vms_and_nodes, going);
+  if (!users.empty()) {
+    const auto user = vms_and_nodes.vm(*users.begin());
+    if (!tables.of_asker.sees(user->spec().tenant()))
+      return refuse(answer, errc::invalid_state,
+                    label(*old) + " is in use: a VM of another tenant has yet to start from it");
+    const auto& first = user->spec().name();
+    const auto& tenant = user->spec().tenant();
+    const auto whose = tenant == default_tenant ? std::string{} : " --tenant " + tenant;
+    const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
+    if (!own_copies)
+      return refuse(answer, errc::invalid_state,
+                    label(*old) + " is in use: VM " + quote(first) + more + " began as it",
+                    "delete the VM first; see `image show " + name + "`");
+    const auto start = "`vm start " + first + whose + "` makes its disk";
+    const auto wait = "`wait vm " + first + whose + "` waits until it has its disk";
+    return refuse(answer, errc::invalid_state,
+                  label(*old) + " is in use: VM " + quote(first) + more +
+                      (users.size() == 1 ? " has" : " have") + " yet to start from it",
+                  user->desired() == pb::DESIRED_RUNNING ? wait : start);
+  }
+  if (const auto disk = disk_to_begin_as(going); !disk.empty())
+    return refuse(answer, errc::invalid_state,
+                  label(*old) + " is in use: disk " + quote(disk) +
+                      worded(" has yet to be created from it", " is still to be made of it"),
+                  "delete the disk first");
+  note_deletion(*this);
+  table().erase(name);
+  answer.mutable_done();
+}
+
+/// One that is no VM's; empty: there is none.
+std::string image_commands::disk_to_begin_as(const pb::Image& image) const {
+  std::string found;
+  vms_and_nodes.loose_disks().items().for_each([&](const auto& i) {
+    const auto& disk = i.message->disk();
+    for (const auto& file : image.files())
+      if (disk.format().empty() && disk.base() == file.hash())
+        found = tables.of_asker.sees(i.message->key().substr(0, i.message->key().find('/')))
+                    ? disk.name()
+                    : "(of another tenant)";
+  });
+  return found;
+}
+
+// ---------------------------------------------------------------- restore
+
+/// The file of that disk, of the VM that the snapshot was taken of or of a clone; a VM's own is the
+/// first. Null: there is none.
+const pb::ImageFile* file_for(const pb::Image& image, const pb::Vm& vm, const pb::Disk& disk) {
+  if (disk.name().empty()) return &image.files(0);
+  const auto& files = image.files();
+  const auto it = std::ranges::find_if(files, [&](const pb::ImageFile& f) {
+    return f.disk() == disk.name() || disk_of_clone(f, vm.spec().name()) == disk.name();
+  });
+  return it == files.end() ? nullptr : &*it;
+}
+
+bool image_commands::may_restore(const pb::Vm& vm, const pb::Image& image,
+                                 pb::Answer& answer) const {
+  const std::string who = "VM " + quote(vm.spec().name());
+  const auto no = [&](std::string why, std::string hint) {
+    refuse(answer, errc::invalid_state, std::move(why), std::move(hint));
+    return false;
+  };
+  if (!has_no_saved_memory(vm, answer)) return false;
+  if (vm.desired() != pb::DESIRED_STOPPED || vm.phase() != pb::PHASE_STOPPED)
+    return no(who + " is " + std::string{phase_name(vm.phase())} + ", not stopped",
+              "`vm stop " + vm.spec().name() + "` first");
+  if (!has_real_disks(vm, answer)) return false;
+  if (level() >= devices_level && image.has_cd() && !image.cd().is_disk_too())
+    return no(label(image) + " is a CD, not a disk", {});
+  if (!has_own_disk(vm)) return no(who + " has no disk of its own", {});
+  for (const auto& disk : vm.disks()) {
+    const auto* file = file_for(image, vm, disk);
+    if (file == nullptr && is_firmware(disk)) continue;  // it begins anew
+    if (file == nullptr)
+      return no(label(image) + worded(" does not contain disk ", " has nothing of disk ") +
+                    quote(disk.name()),
+                "`disk detach " + disk.name() + "` first, and attach it again");
+    const bool can_be_had = std::ranges::any_of(
+        file->nodes(), [this](std::uint64_t n) { return vms_and_nodes.is_there(node_id{n}); });
+    if (!can_be_had)
+      return no(worded("no node that has " + label(image) + " is up",
+                       "no node that has " + label(image) + " is there"),
+                "its present disk would be gone: wait for one of them; see `image show " +
+                    image.name() + "`");
+    if (file->disk_bytes() > disk.bytes())
+      return no(label(image) + " needs a disk of " + size_text(file->disk_bytes()) + ", and " +
+                    who + " has " + size_text(disk.bytes()),
+                "`disk set " + (disk.name().empty() ? vm.spec().name() : disk.name()) + " --size " +
+                    std::to_string(file->disk_bytes()) + "` lets it grow");
+  }
+  return true;
+}
+
+/// Drawn, or made of the entry: there is one of that index. An id is all that a node knows a file
+/// by, so it is not for those to say who may not have every file.
+std::string image_commands::disk_id(const pb::SnapshotRestore& request, int place) const {
+  if (tables.of_asker.changes(everywhere) && place < request.disk_ids_size() &&
+      request.disk_ids(place).size() == uuid_bytes &&
+      !vms_and_nodes.owner_of(request.disk_ids(place)))
+    return request.disk_ids(place);
+  return made_disk_id(applied, time_ms, request.vm() + "/" + std::to_string(place));
+}
+
+/// Its disks are new ones, which begin as the snapshot wherever the VM starts next; the files of
+/// the former ones go.
+void image_commands::restore(const pb::SnapshotRestore& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = vms_and_nodes.vm(tenant, request.vm());
+  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  const auto* image = seen(tables, request.image(), tables.of_asker);
+  if (image == nullptr && level() >= named_with_vm_level)
+    image = table().find(snapshot_name{std::string{tenant}, request.vm(), request.image()}.text());
+  if (image == nullptr) return refuse_unknown_image(request.image(), answer);
+  if (!may_restore(*vm, *image, answer) || !may_go_back_to(*this, *vm, *image, answer)) return;
+  pb::Vm next = *vm;
+  next.clear_keys_index();  // its variables are those of then
+  next.clear_variables_index();
+  next.mutable_spec()->clear_new_tpm();  // and so is its TPM
+  if (next.node() != 0) {
+    leave_files(next, false);
+    next.set_node(0);
+  }
+  removal_lists lists;
+  for (int i = 0; i < next.disks_size(); ++i) {
+    auto& disk = *next.mutable_disks(i);
+    for (const auto& copy : disk.copies()) lists[node_id{copy.node()}].push_back(disk.id());
+    disk.set_id(disk_id(request, i));
+    disk.clear_copies();
+    disk.clear_format();
+    const auto* file = file_for(*image, next, disk);
+    begin_as(disk, file != nullptr ? *file : pb::ImageFile::default_instance());
+  }
+  next.set_copies_generation(vm->copies_generation() + 1);
+  next.clear_disks_open();
+  next.set_generation(vm->generation() + 1);
+  note(next, now(),
+       make_reason(reason::GOES_BACK, {image->has_source() ? 1U : 0U}, {image->name()}));
+  if (!plan_warm_start(*this, next, *image, warmth{request.cold()}, answer)) return;
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+  ask_for_removals(vms_and_nodes, lists);
+}
+
+void show_image(const machine::tables& t, const std::string& name, const rights& asker,
+                pb::Answer& out) {
+  const auto* image = seen(t, name, asker);
+  if (image == nullptr) return refuse_unknown_image(name, out);
+  *out.mutable_images()->add_items() = shown(t, *image, asker);
+}
+
+}  // namespace
+
+bool resolve_image(const at_work& w, pb::VmSpec& spec, const pb::Image* coming, pb::Image& found,
+                   pb::Answer& answer) {
+  if (spec.image().empty()) return true;
+  const auto* image = coming != nullptr ? coming : seen(w.tables, spec.image(), w.tables.of_asker);
+  const auto no = [&](errc code, std::string why, std::string hint) {
+    refuse(answer, code, std::move(why), std::move(hint));
+    return false;
+  };
+  if (image == nullptr) {
+    refuse_unknown_image(spec.image(), answer);
+    return false;
+  }
+  if (coming != nullptr && (coming->files().empty() || coming->files_size() > vm_disks_max))
+    return no(errc::invalid_argument, label(*coming) + " has no files, or too many", {});
+  if (spec.backend() == pb::BACKEND_PROCESS || !spec.process().argv().empty())
+    return no(errc::invalid_argument,
+              w.worded("a process has no disk, so it cannot use an image",
+                       "a process has no disk that could begin as an image"),
+              {});
+  if (!spec.qemu().disk_image().empty())
+    return no(errc::invalid_argument,
+              w.worded("--image and --disk-image cannot be used together",
+                       "its disk is either an image of the cluster or a file of yours"),
+              "leave one of the two out");
+  if (w.level() >= devices_level && image->has_cd() && !image->cd().is_disk_too())
+    return no(errc::invalid_argument, label(*image) + " is a CD, not a disk",
+              "put it into a drive: --cdrom " + image->name() + " --disk SIZE");
+  const auto& own = image->files(0);
+  if (spec.disk_bytes() == 0) spec.set_disk_bytes(own.disk_bytes());
+  if (spec.disk_bytes() < own.disk_bytes())
+    return no(errc::invalid_argument,
+              label(*image) + " needs a disk of " + size_text(own.disk_bytes()) +
+                  ", and this one has " + size_text(spec.disk_bytes()),
+              "leave --disk out, or give it more");
+  found = *image;
+  for (const auto& file : found.files()) {
+    if (file.disk().empty() || (w.level() >= firmware_level && is_firmware(file))) continue;
+    const auto name = disk_name(w, found, file, spec);
+    if (!is_dns_label(name))
+      return no(errc::invalid_argument, "its disk would be called " + quote(name) + name_rule,
+                "choose a shorter name for the VM");
+    if (!is_disk_name_free(w.vms_and_nodes, tenant_or_default(spec.tenant()), name, answer))
+      return false;
+    spec.set_attached_bytes(spec.attached_bytes() + file.disk_bytes());
+  }
+  return true;
+}
+
+void decide_boot(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
+  if (w.level() < own_system_level || image.passing()) return;  // that of a backup does as it did
+  take_tpm_and_windows(spec, image.source());
+  // A kernel or a file of the user's is a system of its own, too.
+  spec.set_boots_own_disk(!spec.qemu().kernel().empty() || !spec.qemu().disk_image().empty());
+  if (spec.image().empty() || spec.boots_own_disk()) return;
+  if (image.has_source()) {
+    const auto& source = image.source();
+    const bool has_append = !spec.qemu().append().empty();
+    if (!source.kernel().empty()) spec.mutable_qemu()->set_kernel(source.kernel());
+    if (!source.initrd().empty()) spec.mutable_qemu()->set_initrd(source.initrd());
+    if (!source.append().empty() && !has_append) spec.mutable_qemu()->set_append(source.append());
+    spec.set_boots_own_disk(!source.kernel().empty() || image.firmware() == pb::FIRMWARE_BIOS ||
+                            image.firmware() == pb::FIRMWARE_BOTH);
+    return;
+  }
+  // Without a system it is a disk of data.
+  spec.set_boots_own_disk(image.firmware() != pb::FIRMWARE_NONE);
+}
+
+void begin_as(const at_work& w, pb::Vm& vm, const pb::Image& image) {
+  begin_as(*vm.mutable_disks(0), image.files(0));
+  for (const auto& file : image.files()) {
+    if (file.disk().empty()) continue;
+    if (is_firmware(file) && firmware_disk_of(vm) != nullptr) continue;
+    auto& disk = *vm.add_disks();
+    disk.set_name(is_firmware(file) ? file.disk() : disk_name(w, image, file, vm.spec()));
+    disk.set_bytes(is_firmware(file) ? firmware_disk_bytes : file.disk_bytes());
+    disk.set_id(made_disk_id(w.applied, w.time_ms, disk.name()));
+    begin_as(disk, file);
+  }
+}
+
+bool is_image_needed(const at_work& w, const pb::Image& image) {
+  return image_commands{w}.is_needed(image);
+}
+
+void begin_as(pb::Disk& disk, const pb::ImageFile& file) {
+  disk.set_base(file.hash());
+  disk.set_base_format(file.format());
+}
+
+void renew_bases(const at_work& w, pb::Vm& vm) {
+  const auto* own = images(w.tables).find(vm.spec().image());
+  for (auto& disk : *vm.mutable_disks()) {
+    if (disk.base().empty() || !disk.format().empty()) continue;
+    bool there = false;
+    images(w.tables).items().for_each([&](const image_table::item& i) {
+      there = there || std::ranges::any_of(i.message->files(), [&](const pb::ImageFile& f) {
+                return f.hash() == disk.base();
+              });
+    });
+    if (there) continue;
+    begin_as(disk, own != nullptr && disk.name().empty() ? own->files(0) : pb::ImageFile{});
+  }
+}
+
+node_id with_image(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
+                   const plan_options& options) {
+  if (const auto warm = with_memory(w, vm, decision, options)) return warm;
+  const node_id best{decision.node()};
+  const auto strategy = vm.spec().placement().strategy();
+  const auto* image = images(w.tables).find(vm.spec().image());
+  const bool is_new = std::ranges::any_of(
+      vm.disks(), [](const pb::Disk& d) { return !d.base().empty() && d.format().empty(); });
+  if (image == nullptr || !is_new || !options.homes.empty() || decision.candidates().empty() ||
+      strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
+    return best;
+  const auto enough = decision.candidates(0).score() - nearly_as_good;
+  for (const auto& c : decision.candidates())
+    if (c.score() >= enough && is_known(image->files(0), c.node()) &&
+        (c.node() == best.value() ||
+         fits(w.vms_and_nodes.inventory(), vm.spec(), node_id{c.node()}, options)))
+      return node_id{c.node()};
+  return best;
+}
+
+const noun& image_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun all{
+      .commands = {{c::kImageAddFieldNumber, 1, proposer::node, room::asked, needs::image_add,
+                    run<&c::image_add, &image_commands::add>},
+                   {c::kImageFilesFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::image_files, &image_commands::files>},
+                   {c::kImageDeleteFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::image_delete, run<&c::image_delete, &image_commands::remove>},
+                   {c::kBackupReturnFieldNumber, restores_level, proposer::node, room::asked,
+                    needs_to_return, run<&c::backup_return, return_backup>},
+                   {c::kBackupTestedFieldNumber, restores_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::backup_tested, hear_of_test>},
+                   {c::kSnapshotRestoreFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::snapshot_restore, &image_commands::restore>}},
+      .queries = {{.field = q::kImageShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::image_show, show_image>},
+                  {.field = q::kImageListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options& options) -> std::unique_ptr<listing> {
+                     return std::make_unique<named_listing<image_table, pb::ImageItems>>(
+                         pb::Answer::kImagesFieldNumber, images(t), query.image_list().limit(),
+                         query.image_list().after(), [asker = options.of_asker](const auto& i) {
+                           return sees(asker, *i.message) ? i.message->SerializeAsString()
+                                                          : std::string{};
+                         });
+                   }}}};
+  return all;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,406 @@
+// What clients do with policies, and who may. See policies.hpp.
+#include "runtime/state/rules/data/policies.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/run_limit.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/command_events.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+using P = pb::Policy;
+
+constexpr std::size_t policy_name_max_bytes = 32;  // a snapshot's name has it, and a date
+constexpr int selectors_max = 16;
+constexpr int named_vms_max = 256;
+constexpr std::size_t policy_text_max_bytes = 512;
+constexpr std::size_t secrets_max_bytes = 16 * std::size_t{1024};
+constexpr std::uint64_t kept_backups_max = 10'000;
+constexpr std::uint64_t kept_snapshots_max = 100;
+constexpr std::uint32_t minutes_of_a_day = 24 * 60;
+constexpr std::uint32_t each_weekday = 0x7f;
+
+/// What `policy set` changes; `policy create` also gives name, tenant and action.
+constexpr std::array settable{
+    P::kLabelsFieldNumber,      P::kVmsFieldNumber,       P::kMinuteFieldNumber,
+    P::kWeekdaysFieldNumber,    P::kZoneFieldNumber,      P::kKeepFieldNumber,
+    P::kUrlFieldNumber,         P::kUploadKibFieldNumber, P::kWithStateFieldNumber,
+    P::kTestsFieldNumber,       P::kExpectFieldNumber,    P::kPausedFieldNumber,
+    P::kLimitSecondsFieldNumber};
+
+policy_table& policy_rows(const at_work& w) { return std::get<policy_table>(w.tables.all); }
+target_table& target_rows(const at_work& w) { return std::get<target_table>(w.tables.all); }
+
+/// Null: there is none that who asks may see.
+const P* seen_policy(const machine::tables& t, std::string_view name, const rights& asker) {
+  const auto* policy = std::get<policy_table>(t.all).find(name);
+  return policy != nullptr && asker.sees(policy->tenant()) ? policy : nullptr;
+}
+
+void refuse_no_policy(pb::Answer& answer, std::string_view name) {
+  const auto why = no_such_policy(name);
+  refuse(answer, why.code, why.message, why.hint);
+}
+
+bool gives(const pb::PolicySet& change, int field) {
+  return std::ranges::count(change.fields(), static_cast<std::uint32_t>(field)) != 0;
+}
+
+// ---------------------------------------------------------------- rights
+
+/// Backups are there for the day on which an operator makes a mistake.
+void takes_its_owner(const P& policy, std::string_view what, judge& j) {
+  j.takes(policy.action() == P::BACKUP ? pb::ROLE_ADMIN : pb::ROLE_OPERATOR,
+          tenant_or_default(policy.tenant()), what);
+}
+
+/// Nodes write to a target as their own user, and reach it from inside the network.
+void takes_for_a_target(judge& j) {
+  j.takes(pb::ROLE_ADMIN, everywhere, "naming a target of backups, or its secrets,");
+}
+
+void needs_to_create(const machine::tables& /*t*/, const pb::Command& c, judge& j) {
+  takes_its_owner(c.policy_create().policy(), "`policy create`", j);
+  if (c.policy_create().policy().action() == P::BACKUP) takes_for_a_target(j);
+}
+
+void needs_of_named(const machine::tables& t, const std::string& name, std::string_view what,
+                    judge& j) {
+  j.takes_somewhere(pb::ROLE_OPERATOR, what);
+  if (const auto* policy = seen_policy(t, name, j.has())) takes_its_owner(*policy, what, j);
+}
+
+void needs_to_set(const machine::tables& t, const pb::Command& c, judge& j) {
+  const auto& change = c.policy_set();
+  needs_of_named(t, change.policy().name(), "`policy set`", j);
+  if (gives(change, P::kUrlFieldNumber) || !change.secrets().empty()) takes_for_a_target(j);
+  if (gives(change, P::kWithStateFieldNumber))
+    j.takes(pb::ROLE_ADMIN, everywhere, "--cluster-state");
+}
+
+void needs_to_delete(const machine::tables& t, const pb::Command& c, judge& j) {
+  needs_of_named(t, c.policy_delete(), "`policy delete`", j);
+}
+
+void needs_to_run(const machine::tables& t, const pb::Command& c, judge& j) {
+  const auto& run = c.policy_run();
+  if (!run.vm().empty())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(run.tenant()), "`backup run`");
+  j.takes_somewhere(pb::ROLE_OPERATOR, "`policy run`");
+  if (const auto* policy = seen_policy(t, run.name(), j.has()))
+    j.takes(pb::ROLE_OPERATOR, policy->tenant(), "`policy run`");
+}
+
+// ---------------------------------------------------------------- what a policy may be
+
+bool is_plain(const std::string& text) {
+  return text.size() <= policy_text_max_bytes && std::ranges::none_of(text, [](char c) {
+           return static_cast<unsigned char>(c) < ' ' || c == 0x7f;
+         });
+}
+
+/// Empty: nothing is.
+std::string wrong_with_choice(const P& policy) {
+  if (policy.tenant() != everywhere && !is_dns_label(policy.tenant()))
+    return "tenant " + quote(policy.tenant()) + name_rule;
+  if (policy.labels_size() > selectors_max || policy.vms_size() > named_vms_max)
+    return "a policy has at most " + std::to_string(selectors_max) + " labels and " +
+           std::to_string(named_vms_max) + " names of VMs";
+  for (const auto& label : policy.labels())
+    if (label.key().empty() || !is_plain(label.key()) || !is_plain(label.value()))
+      return "label " + quote(label.key()) + " is empty, too long, or has a control character";
+  for (const auto& vm : policy.vms())
+    if (!is_dns_label(vm)) return "VM " + quote(vm) + name_rule;
+  return {};
+}
+
+std::string wrong_with_action(const P& policy) {
+  if (!P::Action_IsValid(policy.action())) return "this version does not know what it is to do";
+  const auto& keep = policy.keep();
+  const auto kept =
+      std::uint64_t{keep.last()} + keep.days() + keep.weeks() + keep.months() + keep.years();
+  const bool backs_up = policy.action() == P::BACKUP;
+  const auto most = backs_up ? kept_backups_max : kept_snapshots_max;
+  if (is_switch(policy) && kept != 0) return "--keep is only for backups and snapshots";
+  if (!is_switch(policy) && (kept == 0 || kept > most))
+    return "--keep must keep 1 to " + std::to_string(most) + " in all";
+  if (policy.limit_seconds() > (is_switch(policy) ? 0 : run_limit::most_seconds))
+    return "--time-limit is only for backups and snapshots, and at most " +
+           run_limit::text_of(run_limit::most_seconds);
+  if (backs_up && policy.url().empty()) return "backups need a target: --to";
+  if (!backs_up && (!policy.url().empty() || policy.upload_kib() != 0 || policy.tests() ||
+                    !policy.expect().empty() || policy.with_state()))
+    return "--to, --limit-upload, --test, --expect and --cluster-state are only for backups";
+  if (!is_plain(policy.url()) || !is_plain(policy.expect()))
+    return "--to or --expect is too long, or has a control character";
+  return {};
+}
+
+std::string wrong_with(const P& policy) {
+  if (!is_dns_label(policy.name())) return "policy " + quote(policy.name()) + name_rule;
+  if (policy.name().size() > policy_name_max_bytes)
+    return "the name of a policy has at most " + std::to_string(policy_name_max_bytes) + " letters";
+  if (policy.minute() >= minutes_of_a_day || policy.weekdays() > each_weekday ||
+      policy.zone().empty() || !is_plain(policy.zone()))
+    return "its time, its days or its zone is not valid";
+  auto wrong = wrong_with_choice(policy);
+  return wrong.empty() ? wrong_with_action(policy) : wrong;
+}
+
+/// Takes the secrets that come with the command, and stores the policy.
+void store_policy(const at_work& w, P policy, const std::string& secrets, pb::Answer& answer) {
+  if (auto wrong = wrong_with(policy); !wrong.empty())
+    return refuse(answer, errc::invalid_argument, std::move(wrong));
+  if (secrets.size() > secrets_max_bytes || (!secrets.empty() && policy.url().empty()))
+    return refuse(answer, errc::invalid_argument, "--secrets is for backups, and at most 16 KiB");
+  const bool is_new = !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
+  if (is_new && secrets.empty() && policy.url_index() == w.applied.value())
+    return refuse(answer, errc::invalid_argument,
+                  "the cluster does not have the secrets of this target", "add --secrets FILE");
+  if (is_new && !secrets.empty() && target_rows(w).items().size() >= targets_max)
+    return refuse(answer, errc::quota_exceeded,
+                  "the cluster has " + std::to_string(targets_max) + " targets, its limit",
+                  "`policy list` names those that no policy has; see `help policy forget`");
+  if (!w.tables.has_room(policy.ByteSizeLong() + secrets.size(), answer)) return;
+  if (!secrets.empty()) {
+    pb::BackupTarget target;
+    target.set_url(policy.url());
+    target.set_secrets(secrets);
+    target_rows(w).put(std::move(target));
+  }
+  begin_sweep(policy);
+  *answer.mutable_policies()->add_items() = policy;
+  policy_rows(w).put(std::move(policy));
+}
+
+/// Those of `fields` go from `given` to `policy`.
+template <class Fields>
+void take_fields(P& policy, P given, const Fields& fields) {
+  std::vector<const google::protobuf::FieldDescriptor*> taken;
+  for (const int field : settable)
+    if (std::ranges::any_of(fields, [field](auto f) { return static_cast<int>(f) == field; }))
+      taken.push_back(P::descriptor()->FindFieldByNumber(field));
+  P::GetReflection()->SwapFields(&policy, &given, taken);
+}
+
+// ---------------------------------------------------------------- commands
+
+/// The people of a tenant cannot take what the others need. False: the answer says why not.
+bool has_room_for_policy(const at_work& w, std::string_view tenant, pb::Answer& answer) {
+  const auto& all = policy_rows(w).items();
+  const auto no = [&](const std::string& who, std::size_t count, const char* limit) {
+    refuse(answer, errc::quota_exceeded, who + " has " + std::to_string(count) + limit,
+           "see `policy list`; one policy can take many VMs, by a label");
+    return false;
+  };
+  if (all.size() >= policies_max) return no("the cluster", all.size(), " policies, its limit");
+  if (w.tables.of_asker.in(everywhere) >= pb::ROLE_ADMIN) return true;
+  std::size_t own = 0;
+  all.for_each([&](const policy_table::item& i) { own += i.message->tenant() == tenant ? 1 : 0; });
+  constexpr const char* by_admins = " policies; only an admin of all tenants can add more";
+  if (own >= policies_of_a_tenant_max) return no("tenant " + quote(tenant), own, by_admins);
+  return all.size() + policies_for_admins < policies_max ||
+         no("the cluster", all.size(), by_admins);
+}
+
+void create_policy(const at_work& w, const pb::PolicySet& request, pb::Answer& answer) {
+  const auto& wanted = request.policy();
+  if (policy_rows(w).find(wanted.name()) != nullptr)
+    return refuse(answer, errc::already_exists, "there is a policy " + quote(wanted.name()),
+                  "choose another name, or see `help policy set`");
+  if (!has_room_for_policy(w, tenant_or_default(wanted.tenant()), answer)) return;
+  P policy;
+  take_fields(policy, wanted, settable);
+  policy.set_name(wanted.name());
+  policy.set_tenant(std::string{tenant_or_default(wanted.tenant())});
+  policy.set_action(wanted.action());
+  policy.set_created_ms(w.time_ms);
+  policy.set_turn(w.applied.value());
+  policy.set_url_index(w.applied.value());
+  store_policy(w, std::move(policy), request.secrets(), answer);
+}
+
+void set_policy(const at_work& w, const pb::PolicySet& change, pb::Answer& answer) {
+  const auto* old = seen_policy(w.tables, change.policy().name(), w.tables.of_asker);
+  if (old == nullptr) return refuse_no_policy(answer, change.policy().name());
+  P policy = *old;
+  take_fields(policy, change.policy(), change.fields());
+  if (policy.url() != old->url()) policy.set_url_index(w.applied.value());
+  const bool other_times = policy.minute() != old->minute() || policy.zone() != old->zone() ||
+                           policy.weekdays() != old->weekdays();
+  // A new time counts from now on, also today. What was missed during a pause is not made up for.
+  if (other_times) policy.clear_date();
+  if (other_times || policy.paused() != old->paused()) {
+    policy.clear_next_ms();
+    policy.set_turn(w.applied.value());
+  }
+  store_policy(w, std::move(policy), change.secrets(), answer);
+}
+
+/// Its backups and snapshots stay, and so do the secrets that open them.
+void delete_policy(const at_work& w, const std::string& name, pb::Answer& answer) {
+  if (seen_policy(w.tables, name, w.tables.of_asker) == nullptr)
+    return refuse_no_policy(answer, name);
+  auto& covers = std::get<cover_table>(w.tables.all);
+  std::vector<std::string> keys;
+  const auto first = cover_key(name, 0);
+  covers.items().for_each_from(std::string_view{first}, [&](const cover_table::rows::item& i) {
+    if (i.message->policy() != name) return false;
+    keys.push_back(i.message->key());
+    return true;
+  });
+  for (const auto& key : keys) covers.erase(key);
+  auto& runs = std::get<run_table>(w.tables.all);
+  runs.frozen().items.for_each([&](const run_table::item& i) {
+    if (i.message->policy() != name) return;
+    pb::Run run = *i.message;
+    run.set_cancelled(true);
+    runs.put(std::move(run));
+  });
+  note_deletion(w);
+  policy_rows(w).erase(name);
+  answer.mutable_done();
+}
+
+void refuse_without_secrets(pb::Answer& answer, const P& policy) {
+  refuse(answer, errc::invalid_state,
+         "policy " + quote(policy.name()) + " waits for the secrets of its target",
+         "`policy set " + policy.name() + " --secrets FILE` gives them");
+}
+
+bool lacks_secrets(const at_work& w, const P& policy) {
+  return !policy.url().empty() && target_rows(w).find(policy.url()) == nullptr;
+}
+
+void run_for_vm(const at_work& w, const pb::PolicyRun& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto vm = w.vms_and_nodes.vm(tenant, request.vm());
+  if (!vm) return no_such_vm(answer, tenant, request.vm());
+  const auto label = "VM " + quote(request.vm());
+  std::vector<const P*> found;
+  policy_rows(w).items().for_each([&](const policy_table::item& i) {
+    const P& policy = *i.message;
+    if (policy.action() == P::BACKUP && takes(policy, *vm) &&
+        (request.name().empty() || request.name() == policy.name()))
+      found.push_back(&policy);
+  });
+  if (vm->disks().empty())
+    return refuse(answer, errc::invalid_state, label + " has no disk to back up");
+  if (found.empty())
+    return refuse(
+        answer, errc::invalid_state,
+        (request.name().empty() ? "no policy backs up "
+                                : "policy " + quote(request.name()) + " does not back up ") +
+            label,
+        "see `policy list`; `backup create VM FILE` writes a backup into a file");
+  if (is_unused(*vm))
+    return refuse(answer, errc::invalid_state, label + " has not used its disk yet");
+  for (const auto* policy : found)
+    if (lacks_secrets(w, *policy)) return refuse_without_secrets(answer, *policy);
+  for (const auto* policy : found) {
+    auto row = cover_of(w, *policy, vm.get());
+    row.set_asked(w.applied.value());
+    row.set_asked_by(name_of(w.tables.who));
+    std::get<cover_table>(w.tables.all).put(std::move(row));
+  }
+  answer.mutable_done();
+}
+
+void run_policy(const at_work& w, const pb::PolicyRun& request, pb::Answer& answer) {
+  if (!request.vm().empty()) return run_for_vm(w, request, answer);
+  const auto* old = seen_policy(w.tables, request.name(), w.tables.of_asker);
+  if (old == nullptr) return refuse_no_policy(answer, request.name());
+  if (lacks_secrets(w, *old)) return refuse_without_secrets(answer, *old);
+  P policy = *old;
+  auto& sweep = begin_sweep(policy);
+  sweep.set_asked(w.applied.value());
+  sweep.set_asked_by(name_of(w.tables.who));
+  *answer.mutable_policies()->add_items() = policy;
+  policy_rows(w).put(std::move(policy));
+}
+
+void forget_target(const at_work& w, const std::string& url, pb::Answer& answer) {
+  std::string user;
+  const auto look = [&](const auto& i) {
+    if (i.message->url() == url) user = i.message->name();
+  };
+  policy_rows(w).items().for_each(look);
+  if (target_rows(w).find(url) == nullptr)
+    return refuse(answer, errc::not_found, "the cluster has no secrets of that target",
+                  "see `policy list`");
+  if (!user.empty())
+    return refuse(answer, errc::invalid_state, "policy " + quote(user) + " has that target",
+                  "`policy delete " + user + "` first");
+  target_rows(w).erase(url);
+  answer.mutable_done();
+}
+
+}  // namespace
+
+std::string_view tenant_of(const pb::Policy& policy) noexcept {
+  return policy.tenant() == everywhere ? std::string_view{} : std::string_view{policy.tenant()};
+}
+
+error no_such_policy(std::string_view name) {
+  return make_error(errc::not_found, "there is no policy " + quote(name), "see `policy list`");
+}
+
+const noun& policy_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun all{
+      .commands = {{c::kPolicyCreateFieldNumber, policies_level, proposer::client, room::asked,
+                    needs_to_create, run<&c::policy_create, create_policy>},
+                   {c::kPolicySetFieldNumber, policies_level, proposer::client, room::asked,
+                    needs_to_set, run<&c::policy_set, set_policy>},
+                   {c::kPolicyDeleteFieldNumber, policies_level, proposer::client, room::not_needed,
+                    needs_to_delete, run<&c::policy_delete, delete_policy>},
+                   {c::kPolicyRunFieldNumber, policies_level, proposer::client, room::not_needed,
+                    needs_to_run, run<&c::policy_run, run_policy>}},
+      .queries = {{.field = q::kPolicyListFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::policy_list, list_policies>},
+                  {.field = q::kPolicyShowFieldNumber,
+                   .needs = needs::any_role,
+                   .answer = reply_as_seen<&q::policy_show, show_policy>}}};
+  return all;
+}
+
+const noun& target_noun() {
+  using c = pb::Command;
+  static const noun all{
+      .commands = {{c::kPolicyForgetFieldNumber, policies_level, proposer::client, room::not_needed,
+                    needs::admin_of_all, run<&c::policy_forget, forget_target>}}};
+  return all;
+}
+
+const noun& cover_noun() {
+  using c = pb::Command;
+  static const noun all{
+      .commands = {{c::kPolicyDueFieldNumber, policies_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::policy_due, hear_due>},
+                   {c::kPolicySweepFieldNumber, policies_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::policy_sweep, sweep_on>}}};
+  return all;
+}
+
+const noun& run_noun() {
+  using c = pb::Command;
+  static const noun all{
+      .commands = {{c::kRunBeginFieldNumber, policies_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::run_begin, begin_run>},
+                   {c::kRunEndFieldNumber, policies_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::run_end, end_run>}}};
+  return all;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,166 @@
+// What is told of policies. No answer has a secret. See policies.hpp.
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr int troubles_of_a_list = 5;     // of each policy
+constexpr std::uint32_t page_max = 1000;  // covers
+
+/// Covers and policies with what only answers have.
+class policy_teller {
+ public:
+  policy_teller(const machine::tables& t, const rights& asker)
+      : t_(t),
+        asker_(asker),
+        covers_(std::get<cover_table>(t.all)),
+        load_(t),
+        names_(names_of(t.vms_and_nodes.inventory())) {
+    std::get<run_table>(t.all).items().for_each([this](const run_table::item& i) {
+      runs_.emplace(cover_key(i.message->policy(), i.message->vm_id()), i.message.get());
+    });
+  }
+
+  [[nodiscard]] pb::Cover shown(const pb::Policy& policy, const pb::Cover& row) const {
+    pb::Cover out = row;
+    out.set_standing(standing_of(row));
+    out.set_action(policy.action());
+    const bool sees_policy = asker_.sees(policy.tenant());
+    if (sees_policy) out.set_url(policy.url());
+    if (const auto run = runs_.find(row.key()); run != runs_.end()) {
+      *out.mutable_running() = *run->second;
+      if (!sees_policy) out.mutable_running()->clear_url();
+    } else if (const auto why = next_run_of(t_, row, load_, row.retry_ms()).waits;
+               why != reason::NOTHING && why != reason::RUN_IN_LINE) {
+      *out.mutable_waits() = make_reason(why, {}, {policy.name()});
+    }
+    if (out.has_test()) out.mutable_test()->set_reason(say(row.test().why()));
+    if (out.has_untried()) out.mutable_untried()->set_reason(say(row.untried().why()));
+    if (out.has_waits() || out.has_failure())
+      out.set_trouble(say(out.has_waits() ? out.waits() : out.failure()));
+    else if (row.test().verdict() == pb::BackupTest::FAILED)
+      out.set_trouble("its backup has failed the test: " + out.test().reason());
+    return out;
+  }
+
+  [[nodiscard]] pb::Policy shown(const pb::Policy& policy) const {
+    pb::Policy out = policy;
+    *out.mutable_counts() = covers_.of(policy.name()).counts;
+    out.set_lacks_secrets(!policy.url().empty() &&
+                          std::get<target_table>(t_.all).find(policy.url()) == nullptr);
+    if (const auto* row = covers_.find(cover_key(policy.name(), 0)))
+      *out.mutable_state() = shown(policy, *row);
+    return out;
+  }
+
+ private:
+  [[nodiscard]] std::string say(const reason& why) const {
+    return words::say(why, limits::level, names_);
+  }
+
+  const machine::tables& t_;
+  const rights& asker_;
+  const cover_table& covers_;
+  const run_load load_;
+  const words::namer names_;
+  std::map<std::string, const pb::Run*> runs_;  // by the key of their cover
+};
+
+}  // namespace
+
+void list_policies(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+                   pb::Answer& out) {
+  const policy_teller teller{t, asker};
+  const auto& covers = std::get<cover_table>(t.all);
+  auto& list = *out.mutable_policies();
+  std::set<std::string_view> used;
+  std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
+    const pb::Policy& policy = *i.message;
+    used.insert(policy.url());
+    if (!asker.sees(policy.tenant())) return;
+    if (!query.tenant().empty() && policy.tenant() != query.tenant()) return;
+    auto& one = *list.add_items() = teller.shown(policy);
+    for (const auto& key : covers.of(policy.name()).troubled) {
+      if (one.covers_size() == troubles_of_a_list) break;
+      *one.add_covers() = teller.shown(policy, *covers.find(key));
+    }
+  });
+  if (asker.in(everywhere) < pb::ROLE_ADMIN) return;
+  std::get<target_table>(t.all).items().for_each([&](const target_table::item& i) {
+    if (!used.contains(i.message->url())) list.add_idle_targets(i.message->url());
+  });
+}
+
+void show_policy(const machine::tables& t, const pb::PolicyList& query, const rights& asker,
+                 pb::Answer& out) {
+  const auto* policy = std::get<policy_table>(t.all).find(query.name());
+  if (policy == nullptr || !asker.sees(policy->tenant())) {
+    const auto why = no_such_policy(query.name());
+    return refuse(out, why.code, why.message, why.hint);
+  }
+  const policy_teller teller{t, asker};
+  auto& list = *out.mutable_policies();
+  auto& one = *list.add_items() = teller.shown(*policy);
+  const auto most = query.limit() == 0 ? page_max : std::min(query.limit(), page_max);
+  const auto from = std::max(cover_key(policy->name(), 0), query.after()) + '\0';
+  std::get<cover_table>(t.all).items().for_each_from(
+      std::string_view{from}, [&](const cover_table::rows::item& i) {
+        if (i.message->policy() != policy->name()) return false;
+        list.set_truncated(static_cast<std::uint32_t>(one.covers_size()) == most);
+        if (list.truncated())
+          list.set_next(one.covers().rbegin()->key());
+        else
+          *one.add_covers() = teller.shown(*policy, *i.message);
+        return !list.truncated();
+      });
+}
+
+void show_covers(const machine::tables& t, const rights& asker, pb::Vm& vm) {
+  const auto& policies = std::get<policy_table>(t.all).items();
+  if (policies.empty()) return;
+  const policy_teller teller{t, asker};
+  policies.for_each([&](const policy_table::item& i) {
+    const pb::Policy& policy = *i.message;
+    if (const auto* row = std::get<cover_table>(t.all).find(cover_key(policy.name(), vm.id()))) {
+      *vm.add_policies() = teller.shown(policy, *row);
+    } else if (is_switch(policy) && takes(policy, vm)) {
+      auto& only_name = *vm.add_policies();
+      only_name.set_policy(policy.name());
+      only_name.set_action(policy.action());
+    }
+  });
+}
+
+backup_census count_backups(const machine::tables& t) {
+  backup_census out;
+  const auto& covers = std::get<cover_table>(t.all);
+  std::get<policy_table>(t.all).items().for_each([&](const policy_table::item& i) {
+    const pb::Policy& policy = *i.message;
+    const auto& n = covers.of(policy.name()).counts;
+    if (policy.action() != pb::Policy::BACKUP) {
+      out.troubled_policies += n.late() != 0 ? 1 : 0;
+      return;
+    }
+    const auto* state = covers.find(cover_key(policy.name(), 0));
+    if ((state != nullptr && standing_of(*state) == pb::Cover::LATE) ||
+        std::get<target_table>(t.all).find(policy.url()) == nullptr)
+      ++out.troubled_policies;
+    out.vms.set_never(out.vms.never() + n.never());
+    out.vms.set_good(out.vms.good() + n.good());
+    out.vms.set_failing(out.vms.failing() + n.failing());
+    out.vms.set_late(out.vms.late() + n.late());
+    out.vms.set_failed_tests(out.vms.failed_tests() + n.failed_tests());
+  });
+  return out;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,398 @@
+// The attempts at a backup, a snapshot or a test: who does it, and what comes of it. See
+// policies.hpp.
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/retention.hpp"
+#include "messages/domain/run_limit.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_policy_bugs.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::int64_t minute_ms = 60'000;
+/// Between the attempts of one date. After the last one the next date has its turn.
+constexpr std::array<std::int64_t, 3> pauses_ms{5 * minute_ms, 15 * minute_ms, 45 * minute_ms};
+constexpr std::int64_t prune_every_ms = (7 * 24 - 12) * (60 * minute_ms);  // the seventh night
+constexpr std::uint64_t subsets = 30;
+constexpr std::size_t run_text_max_bytes = 400;
+constexpr std::size_t nodes_for_the_state = 8;
+
+cover_table& cover_rows(const at_work& w) { return std::get<cover_table>(w.tables.all); }
+run_table& run_rows(const at_work& w) { return std::get<run_table>(w.tables.all); }
+
+/// A time that is further ahead than any pause is that of a wrong clock.
+bool has_waited(const pb::Cover& row, std::int64_t now_ms) noexcept {
+  return row.retry_ms() <= now_ms || row.retry_ms() - now_ms > pauses_ms.back() + minute_ms;
+}
+
+/// Its own, else one with a good copy of its disks. 0: none of them is there.
+std::uint64_t node_for_vm(const fleet& all, const pb::Vm& vm) {
+  if (all.is_there(node_id{vm.node()})) return vm.node();
+  if (vm.disks().empty()) return 0;
+  for (const auto& copy : vm.disks(0).copies())
+    if ((is_good(copy) || planted(policy_bug::backup_of_old_copy)) &&
+        all.is_there(node_id{copy.node()}))
+      return copy.node();
+  return 0;
+}
+
+/// Each node has the state. After a failure another one has its turn, which may reach the target.
+std::uint64_t node_for_state(const fleet& all, const pb::Cover& row) {
+  std::vector<std::uint64_t> there;
+  all.inventory().nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+    if (all.is_there(n.id)) there.push_back(n.id.value());
+    return there.size() < nodes_for_the_state;
+  });
+  return there.empty() ? 0 : there[row.attempts() % there.size()];
+}
+
+/// "web@nightly-20261226"; with the run's id where the VM has one of that date.
+std::string name_for_snapshot(const at_work& w, const pb::Run& run) {
+  snapshot_name name{run.tenant(), run.vm(), run.policy() + "-" + std::to_string(run.date())};
+  if (std::get<image_table>(w.tables.all).find(name.text()) != nullptr)
+    name.name += "-" + std::to_string(run.id());
+  return name.text();
+}
+
+/// Snapshots and tests are jobs with tasks of their own.
+void begin_backup_task(const at_work& w, const pb::Run& run, const pb::Cover& row) {
+  pb::Task task;
+  task.set_id(run.id());
+  task.set_key(task_key(run.id()));
+  task.set_kind(run.vm_id() == 0 ? pb::Task::CLUSTER_BACKUP : pb::Task::BACKUP);
+  task.set_by(row.asked() != 0 ? row.asked_by() : "policy " + run.policy());
+  task.set_since_ms(w.time_ms);
+  task.set_tenant(run.tenant());
+  task.set_vm(run.vm());
+  task.set_node(run.node());
+  task.set_incarnation(run.incarnation());
+  std::get<task_table>(w.tables.all).put(std::move(task));
+}
+
+void remove_run(const at_work& w, const pb::Run& run) {
+  std::get<task_table>(w.tables.all).erase(task_key(run.id()));
+  run_rows(w).erase(run.key());
+}
+
+/// The end of one run.
+class run_ending : at_work {
+ public:
+  run_ending(const at_work& w, pb::Run run) : at_work(w), run_(std::move(run)) {
+    const auto* policy = std::get<policy_table>(tables.all).find(run_.policy());
+    const auto* known = cover_rows(w).find(cover_key(run_.policy(), run_.vm_id()));
+    // Its VM may have lost its label, its policy may have gone or have another target by now.
+    counts_ = known != nullptr && policy != nullptr && policy->url_index() < run_.id();
+    if (counts_) row_ = *known;
+    row_.set_policy(run_.policy());
+    row_.set_vm_id(run_.vm_id());
+    row_.set_tenant(run_.tenant());
+    row_.set_vm(run_.vm());
+    was_cancelled_ = policy_view{tables}.is_cancelled(run_);
+  }
+
+  /// `failure`: none where its node says that it went well. `was_lost`: its node says nothing,
+  /// or its VM has gone to another one.
+  void end(const pb::RunEnd& news, reason failure, bool was_lost) {
+    remove_run(*this, run_);
+    if (was_cancelled_ && failure.code() != reason::NOTHING)
+      failure = make_reason(reason::RUN_CANCELLED);
+    // A snapshot is good once the cluster has it, whatever has become of its node since.
+    const auto* snapshot = its_snapshot();
+    const bool is_good =
+        run_.kind() == pb::Run::SNAPSHOT ? snapshot != nullptr : failure.code() == reason::NOTHING;
+    if (run_.kind() == pb::Run::TEST) {
+      end_test(failure);
+    } else {
+      // What was asked for begins again once: it may be the run that takes its node down.
+      const bool comes_again = !is_good && was_lost && row_.ended_id() < row_.asked();
+      row_.set_ended_id(run_.id());
+      if (row_.asked() < run_.id() && !comes_again) {
+        row_.clear_asked();
+        row_.clear_asked_by();
+      }
+      if (!is_good)
+        fail(failure, was_lost);
+      else if (snapshot != nullptr)
+        keep_snapshot(*snapshot);
+      else
+        keep_backup(news);
+    }
+    if (counts_) cover_rows(*this).put(std::move(row_));
+  }
+
+ private:
+  [[nodiscard]] const pb::Image* its_snapshot() const {
+    const auto* image = std::get<image_table>(tables.all).find(run_.snapshot());
+    const bool is_its = image != nullptr && image->created_index() > run_.id() &&
+                        image->source().vm_id() == run_.vm_id();
+    return is_its ? image : nullptr;
+  }
+
+  /// Its verdict has come by note_test().
+  void end_test(const reason& failure) {
+    row_.clear_test_owed();
+    if (failure.code() == reason::NOTHING ||
+        std::max(row_.test().time_ms(), row_.untried().time_ms()) >= run_.since_ms())
+      return;
+    auto& untried = *row_.mutable_untried();
+    untried.Clear();
+    untried.set_time_ms(time_ms);
+    *untried.mutable_why() = failure;
+  }
+
+  void succeed(std::int64_t taken_ms) {
+    row_.set_good_ms(taken_ms > 0 ? taken_ms : run_.since_ms());
+    row_.set_good_id(run_.id());
+    row_.set_good_runs(row_.good_runs() + 1);
+    row_.clear_failure();
+    row_.clear_failed_ms();
+    row_.clear_late_ms();
+    row_.clear_retry_ms();
+    if (run_.id() > row_.due_index()) row_.clear_owed();
+  }
+
+  void keep_backup(const pb::RunEnd& news) {
+    succeed(news.taken_ms());
+    row_.set_bytes(news.bytes());
+    row_.set_added_bytes(news.added_bytes());
+    row_.set_store(bounded(news.store(), run_text_max_bytes));
+    row_.set_warning(bounded(news.warning(), run_text_max_bytes));
+    if (news.pruned()) row_.set_pruned_ms(time_ms);
+    const auto took_ms = std::max<std::int64_t>(time_ms - run_.since_ms(), 0);
+    auto why = make_reason(reason::BACKED_UP,
+                           {news.bytes(), news.added_bytes(), static_cast<std::uint64_t>(took_ms)},
+                           {run_.policy()});
+    why.set_said(row_.warning());
+    note_cover(*this, row_, run_.node(), std::move(why));
+  }
+
+  void keep_snapshot(const pb::Image& image) {
+    succeed(image.created_ms());
+    auto& images = std::get<image_table>(tables.all);
+    auto& all = *row_.mutable_kept();
+    auto& fresh = *all.Add();
+    fresh.set_name(image.name());
+    fresh.set_created_index(image.created_index());
+    fresh.set_date(run_.date());
+    fresh.set_taken_ms(image.created_ms());
+    fresh.set_asked(!run_.is_owed());
+    const auto drop_gone = [&] {
+      const auto is_gone = [&](const pb::Cover::Kept& one) {
+        const auto* now = images.find(one.name());
+        return now == nullptr || now->created_index() != one.created_index();
+      };
+      all.erase(std::remove_if(all.begin(), all.end(), is_gone), all.end());
+    };
+    drop_gone();
+    std::vector<dated> dates;
+    dates.reserve(static_cast<std::size_t>(all.size()));
+    // By the order of the log, which no clock can disturb.
+    for (const auto& one : all)
+      dates.push_back({one.date(), static_cast<std::int64_t>(one.created_index()), one.asked()});
+    for (const std::size_t place : to_forget(dates, run_.keep(), run_.date())) {
+      const auto& name = all[static_cast<int>(place)].name();
+      if (is_image_needed(*this, *images.find(name))) continue;  // it goes with a later run
+      images.erase(name);
+      note_cover(*this, row_, 0, make_reason(reason::SNAPSHOT_EXPIRED, {}, {run_.policy(), name}));
+    }
+    drop_gone();
+  }
+
+  void fail(reason cause, bool was_lost) {
+    if (cause.code() == reason::NOTHING) cause = make_reason(reason::VM_IS_GONE);
+    std::uint64_t pause_ms = 0;
+    if (run_.is_owed() && run_.id() > row_.due_index() && row_.owed()) {
+      const auto failed = row_.attempts();
+      // One that has used up its time would do so again, while the node's other VMs wait.
+      const bool goes_on = failed < pauses_ms.size() && !was_cancelled_ &&
+                           cause.code() != reason::RUN_OVERDUE &&
+                           !(was_lost && planted(policy_bug::lost_run_is_done));
+      // Nothing is wrong with the VM or the target where its node was lost.
+      if (goes_on) pause_ms = was_lost ? 1 : static_cast<std::uint64_t>(pauses_ms[failed]);
+      row_.set_attempts(failed + 1);
+      row_.set_owed(goes_on);
+      row_.set_retry_ms(goes_on && !was_lost ? time_ms + pauses_ms[failed] : 0);
+    }
+    const auto code =
+        run_.kind() == pb::Run::SNAPSHOT ? reason::SNAPSHOT_FAILED : reason::BACKUP_FAILED;
+    const std::uint64_t attempt = run_.is_owed() ? run_.attempt() : 0;
+    note_cover(*this, row_, run_.node(),
+               because(make_reason(code, {attempt, pause_ms}, {run_.policy()}), cause));
+    *row_.mutable_failure() = std::move(cause);
+    row_.set_failed_ms(time_ms);
+  }
+
+  const pb::Run run_;
+  pb::Cover row_;
+  bool counts_ = false;  // for its cover; else it only leaves an event
+  bool was_cancelled_ = false;
+};
+
+}  // namespace
+
+run_load::run_load(const machine::tables& t) {
+  std::get<run_table>(t.all).items().for_each([this](const run_table::item& i) {
+    add(i.message->node(), i.message->vm_id(), i.message->url());
+  });
+}
+
+bool run_load::has_room(std::uint64_t node, std::uint64_t vm, const std::string& url) const {
+  const auto target = targets_.find(url);
+  return !is_full() && !nodes_.contains(node) &&
+         (!vms_.contains(vm) || planted(policy_bug::two_runs_of_a_vm)) &&
+         (target == targets_.end() || target->second < runs_of_a_target_max);
+}
+
+void run_load::add(std::uint64_t node, std::uint64_t vm, const std::string& url) {
+  nodes_.insert(node);
+  vms_.insert(vm);
+  if (!url.empty()) ++targets_[url];
+}
+
+next_run next_run_of(const machine::tables& t, const pb::Cover& row, const run_load& load,
+                     std::int64_t now_ms) {
+  next_run out;
+  const auto held_by = [&](reason::Code why) {
+    out.waits = why;
+    return out;
+  };
+  out.policy = std::get<policy_table>(t.all).find(row.policy());
+  if (out.policy == nullptr) return out;
+  const auto& url = out.policy->url();
+  const bool is_asked = row.asked() != 0;
+  const bool tests = row.test_owed() && !row.owed() && !is_asked && row.good_id() != 0;
+  if (!row.owed() && !is_asked && !tests) return out;
+  if (!url.empty() && std::get<target_table>(t.all).find(url) == nullptr)
+    return held_by(reason::LACKS_SECRETS);
+  if (out.policy->paused() && !is_asked) return held_by(reason::POLICY_PAUSED);
+  out.is_owed = row.owed() && has_waited(row, now_ms);
+  if (!out.is_owed && !is_asked && !tests) return out;
+  const auto& all = t.vms_and_nodes;
+  const auto vm = all.vm(vm_id{row.vm_id()});
+  const auto node = vm ? node_for_vm(all, *vm) : row.vm_id() == 0 ? node_for_state(all, row) : 0;
+  if (node == 0) return held_by(reason::DISK_UNREACHED);
+  if (!load.has_room(node, row.vm_id(), url)) return held_by(reason::RUN_IN_LINE);
+  out.node = node;
+  out.kind = tests ? pb::Run::TEST : url.empty() ? pb::Run::SNAPSHOT : pb::Run::BACKUP;
+  return out;
+}
+
+void begin_run(const at_work& w, const pb::RunBegin& request, pb::Answer& answer) {
+  const auto* row = cover_rows(w).find(request.cover());
+  const auto next =
+      row != nullptr ? next_run_of(w.tables, *row, run_load{w.tables}, w.time_ms) : next_run{};
+  if (next.node == 0 || next.node != request.node())
+    return refuse(answer, errc::conflict, "this run cannot begin there now");
+  const auto& policy = *next.policy;
+  pb::Run run;
+  run.set_key(task_key(next.node));
+  run.set_id(w.applied.value());
+  run.set_kind(next.kind);
+  run.set_node(next.node);
+  run.set_incarnation(w.vms_and_nodes.node(node_id{next.node})->incarnation());
+  run.set_policy(policy.name());
+  run.set_vm_id(row->vm_id());
+  run.set_tenant(row->tenant());
+  run.set_vm(row->vm());
+  run.set_is_owed(next.is_owed);
+  run.set_date(next.is_owed && row->asked() == 0 && row->date() != 0
+                   ? std::min(row->date(), request.today())
+                   : request.today());
+  run.set_attempt(next.is_owed ? row->attempts() + 1 : 1);
+  run.set_since_ms(w.time_ms);
+  run.set_url(policy.url());
+  *run.mutable_keep() = policy.keep();
+  run.set_upload_kib(policy.upload_kib());
+  run.set_expect(policy.expect());
+  run.set_limit_seconds(run_limit::seconds_of(policy));
+  if (next.kind == pb::Run::SNAPSHOT) run.set_snapshot(name_for_snapshot(w, run));
+  if (next.kind == pb::Run::BACKUP) {
+    const auto since_ms = row->pruned_ms() != 0 ? row->pruned_ms() : row->since_ms();
+    run.set_prunes(std::llabs(w.time_ms - since_ms) >= prune_every_ms);
+    run.set_subset(static_cast<std::uint32_t>(row->good_runs() % subsets) + 1);
+    begin_backup_task(w, run, *row);
+  }
+  run_rows(w).put(std::move(run));
+  answer.mutable_done();
+}
+
+void end_run(const at_work& w, const pb::RunEnd& news, pb::Answer& answer) {
+  const auto* run = run_rows(w).find(task_key(news.node()));
+  if (run == nullptr || (run->id() != news.id() && !planted(policy_bug::old_attempt_counts)))
+    return refuse(answer, errc::conflict, "run " + std::to_string(news.id()) + " is over");
+  reason failure;
+  if (news.error() != 0 && news.overdue()) {
+    failure = make_reason(reason::RUN_OVERDUE, {run->limit_seconds()});
+  } else if (news.error() != 0) {
+    failure.set_code(reason::SAID);
+    failure.set_said(news.said().empty() ? "error " + std::to_string(news.error())
+                                         : bounded(news.said(), run_text_max_bytes));
+  }
+  // A VM that has moved away from its run gives no snapshot there, and will on its new node.
+  const auto vm = w.vms_and_nodes.vm(vm_id{run->vm_id()});
+  const bool was_left = vm && vm->node() != run->node() &&
+                        w.vms_and_nodes.is_there(node_id{vm->node()}) &&
+                        !policy_view{w.tables}.is_cancelled(*run);
+  run_ending{w, *run}.end(news, std::move(failure), was_left);
+  answer.mutable_done();
+}
+
+void follow_policies(const at_work& w) {
+  if (!std::get<policy_table>(w.tables.all).items().empty()) follow_vms(w);
+  if (w.vms_and_nodes.replaced().nodes.empty() || planted(policy_bug::run_outlives_its_node))
+    return;
+  const auto runs = run_rows(w).frozen();
+  runs.items.for_each([&](const run_table::item& i) {
+    auto why = why_gone(w.vms_and_nodes, i.message->node(), i.message->incarnation());
+    if (why.code() != reason::NOTHING) run_ending{w, *i.message}.end({}, std::move(why), true);
+  });
+}
+
+void end_all_runs(const at_work& w) {
+  const auto runs = run_rows(w).frozen();
+  runs.items.for_each([&](const run_table::item& i) { remove_run(w, *i.message); });
+}
+
+void note_test(const at_work& w, std::string_view tenant, std::string_view vm,
+               const pb::BackupTest& test) {
+  const auto tested = w.vms_and_nodes.vm(tenant, vm);
+  if (!tested) return;
+  std::vector<std::pair<std::string_view, pb::Cover>> rows;  // with their targets
+  std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
+    const auto* known = cover_rows(w).find(cover_key(i.message->name(), tested->id()));
+    if (known != nullptr && i.message->action() == pb::Policy::BACKUP)
+      rows.emplace_back(i.message->url(), *known);
+  });
+  // A backup that boots says nothing of those on another target.
+  std::string_view its_url;
+  run_rows(w).items().for_each([&](const run_table::item& i) {
+    if (i.message->kind() == pb::Run::TEST && i.message->vm_id() == tested->id())
+      its_url = i.message->url();
+  });
+  for (const auto& [url, row] : rows)
+    if (row.good_id() != 0 && row.good_ms() == test.taken_ms() && its_url.empty()) its_url = url;
+  for (auto& [url, row] : rows) {
+    if (!its_url.empty() && url != its_url) continue;
+    row.clear_untried();
+    const bool has_verdict = test.verdict() != pb::BackupTest::NOT_TRIED;
+    *(has_verdict ? row.mutable_test() : row.mutable_untried()) = test;
+    cover_rows(w).put(std::move(row));
+  }
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,282 @@
+// The dates of a policy, and which VMs it takes. See policies.hpp.
+#include <algorithm>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/base/faults/injected_policy_bugs.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::size_t switched_max = 32;  // VMs of one entry: a start may have to place its VM
+
+bool has_label(const pb::Vm& vm, const pb::Policy::Selector& wanted) {
+  const auto& labels = vm.spec().labels();
+  const auto it = std::ranges::find(labels, wanted.key(), &pb::Label::key);
+  return (it != labels.end() && (wanted.exists() || it->value() == wanted.value())) !=
+         wanted.negate();
+}
+
+void note_policy(const at_work& w, const pb::Policy& policy, reason why) {
+  note(w, {"policy", tenant_of(policy), policy.name()}, std::move(why));
+}
+
+/// What it has done on its former target says nothing of this one.
+void forget_former_target(const pb::Policy& policy, pb::Cover& row) {
+  if (row.good_id() == 0 || row.good_id() > policy.url_index()) return;
+  pb::Cover fresh;
+  fresh.set_key(row.key());
+  fresh.set_policy(row.policy());
+  fresh.set_vm_id(row.vm_id());
+  fresh.set_tenant(row.tenant());
+  fresh.set_vm(row.vm());
+  fresh.set_since_ms(row.since_ms());
+  fresh.set_owed(row.owed());
+  fresh.set_asked(row.asked());
+  fresh.set_asked_by(row.asked_by());
+  fresh.set_ended_id(row.ended_id());
+  row = std::move(fresh);
+}
+
+class sweeper : at_work {
+ public:
+  sweeper(const at_work& w, pb::Policy policy)
+      : at_work(w),
+        covers_(std::get<cover_table>(w.tables.all)),
+        policy_(std::move(policy)),
+        sweep_(*policy_.mutable_sweep()),
+        acts_(sweep_.is_due() || sweep_.asked() != 0) {}
+
+  void go_on() {
+    // In events and histories it is the policy that has done this, and no node.
+    tables.who.Clear();
+    tables.who.set_name("policy " + policy_.name());
+    if (sweep_.after() == 0 && !is_switch(policy_)) cover(nullptr, policy_.with_state());
+    std::vector<vm_ptr> some;
+    if (acts_ || !is_switch(policy_))
+      vms_and_nodes.vms().for_each_from(vm_id{sweep_.after() + 1}, [&](const vm_item& i) {
+        some.push_back(i.vm);
+        return some.size() < vms_of_a_sweep_max;
+      });
+    bool is_over = some.size() < vms_of_a_sweep_max;
+    for (const auto& vm : some) {
+      if (switched_ == switched_max) {
+        is_over = false;
+        break;
+      }
+      sweep_.set_after(vm->id());
+      if (!is_switch(policy_))
+        cover(vm.get(), takes(policy_, *vm));
+      else if (takes(policy_, *vm))
+        switch_vm(*vm);
+    }
+    if (is_over) end();
+    std::get<policy_table>(tables.all).put(std::move(policy_));
+  }
+
+ private:
+  void cover(const pb::Vm* vm, bool is_taken) {
+    if (!is_taken) return covers_.erase(cover_key(policy_.name(), vm != nullptr ? vm->id() : 0));
+    auto row = cover_of(*this, policy_, vm);
+    forget_former_target(policy_, row);
+    if (acts_ || !policy_.tests()) row.clear_test_owed();
+    if (acts_ && (vm == nullptr || !is_unused(*vm))) {
+      if (sweep_.is_due() && row.due_index() != policy_.due_index()) owe(row);
+      if (sweep_.asked() > std::max(row.ended_id(), row.asked())) {
+        row.set_asked(sweep_.asked());
+        row.set_asked_by(sweep_.asked_by());
+      }
+      if (vm != nullptr && policy_.tests()) offer_for_test(row);
+    }
+    covers_.put(std::move(row));
+  }
+
+  void owe(pb::Cover& row) const {
+    const bool had_none = row.good_id() < row.due_index();
+    if (row.late_ms() == 0 && (had_none || sweep_.skipped())) {
+      row.set_late_ms(std::max<std::int64_t>(time_ms, 1));
+      // Of dates that were missed the policy's own event has told.
+      const auto code =
+          policy_.action() == pb::Policy::BACKUP ? reason::BACKUP_LATE : reason::SNAPSHOT_LATE;
+      if (had_none)
+        note_cover(*this, row, 0,
+                   make_reason(code, {static_cast<std::uint64_t>(row.good_ms())}, {row.policy()}));
+    }
+    row.set_date(policy_.date());
+    row.set_due_index(policy_.due_index());
+    row.set_owed(row.good_id() < policy_.due_index());
+    row.clear_attempts();
+    row.clear_retry_ms();
+  }
+
+  /// A test waits for its backup, so a VM that gets none would have the turn for ever.
+  void offer_for_test(const pb::Cover& row) {
+    const auto tested_ms = row.late_ms() != 0
+                               ? std::numeric_limits<std::int64_t>::max()
+                               : std::max(row.test().time_ms(), row.untried().time_ms());
+    if (sweep_.to_test() != 0 && sweep_.tested_ms() <= tested_ms) return;
+    sweep_.set_to_test(row.vm_id());
+    sweep_.set_tested_ms(tested_ms);
+  }
+
+  /// As `vm start` or `vm stop` does. One that somebody has paused is not started.
+  void switch_vm(const pb::Vm& vm) {
+    const bool starts = policy_.action() == pb::Policy::START;
+    if (starts !=
+        (vm.desired() == pb::DESIRED_STOPPED ||
+         (starts && vm.desired() == pb::DESIRED_RUNNING && vm.phase() == pb::PHASE_STOPPED)))
+      return;
+    pb::Command command;
+    auto& action = *command.mutable_vm_action();
+    action.set_tenant(vm.spec().tenant());
+    action.set_name(vm.spec().name());
+    // A guest that is about to be resumed cannot shut down: it stays suspended.
+    const auto stop = vm.has_suspension() ? pb::VM_SUSPEND : pb::VM_STOP;
+    action.set_action(starts ? pb::VM_START : stop);
+    applied_result result;
+    rule_of_command(pb::Command::kVmActionFieldNumber)->run(*this, command, result);
+    ++switched_;
+    const auto failure = result.answer->error();
+    if (failure == 0) return sweep_.set_acted(sweep_.acted() + 1);
+    sweep_.set_refused(sweep_.refused() + 1);
+    note(*this, {"vm", action.tenant(), action.name()},
+         make_reason(reason::POLICY_SKIPPED, {action_number(), failure}, {policy_.name()}));
+  }
+
+  void end() {
+    if (acts_ && is_switch(policy_))
+      note_policy(
+          *this, policy_,
+          make_reason(reason::POLICY_ACTED, {action_number(), sweep_.acted(), sweep_.refused()}));
+    const auto* chosen = covers_.find(cover_key(policy_.name(), sweep_.to_test()));
+    if (sweep_.to_test() != 0 && chosen != nullptr) {
+      pb::Cover row = *chosen;
+      row.set_test_owed(true);
+      covers_.put(std::move(row));
+    }
+    policy_.clear_sweep();
+  }
+
+  [[nodiscard]] std::uint64_t action_number() const {
+    return static_cast<std::uint64_t>(policy_.action());
+  }
+
+  cover_table& covers_;
+  pb::Policy policy_;
+  pb::Policy::Sweep& sweep_;  // of policy_, until end()
+  const bool acts_;           // else it only finds out which VMs it takes
+  std::size_t switched_ = 0;
+};
+
+/// Whether a policy might take one and not the other.
+bool may_differ(const pb::Vm& a, const pb::Vm& b) noexcept {
+  return a.set_index() != b.set_index() || a.disks().empty() != b.disks().empty() ||
+         (a.desired() == pb::DESIRED_DELETED) != (b.desired() == pb::DESIRED_DELETED) ||
+         !std::ranges::equal(a.spec().labels(), b.spec().labels(),
+                             [](const pb::Label& x, const pb::Label& y) {
+                               return x.key() == y.key() && x.value() == y.value();
+                             });
+}
+
+}  // namespace
+
+bool takes(const pb::Policy& policy, const pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  if (vm.desired() == pb::DESIRED_DELETED || vm.has_test()) return false;
+  if (!is_switch(policy) && (vm.disks().empty() || spec.backend() == pb::BACKEND_PROCESS))
+    return false;
+  return (policy.tenant() == everywhere || policy.tenant() == spec.tenant()) &&
+         (policy.vms().empty() || std::ranges::count(policy.vms(), spec.name()) != 0) &&
+         std::ranges::all_of(policy.labels(), [&](const auto& l) { return has_label(vm, l); });
+}
+
+bool is_unused(const pb::Vm& vm) noexcept {
+  return std::ranges::all_of(vm.disks(), [](const pb::Disk& d) { return d.copies().empty(); });
+}
+
+pb::Cover cover_of(const at_work& w, const pb::Policy& policy, const pb::Vm* vm) {
+  auto key = cover_key(policy.name(), vm != nullptr ? vm->id() : 0);
+  if (const auto* known = std::get<cover_table>(w.tables.all).find(key)) return *known;
+  pb::Cover row;
+  row.set_key(std::move(key));
+  row.set_policy(policy.name());
+  row.set_since_ms(w.time_ms);
+  if (vm == nullptr) return row;
+  row.set_vm_id(vm->id());
+  row.set_tenant(vm->spec().tenant());
+  row.set_vm(vm->spec().name());
+  return row;
+}
+
+void note_cover(const at_work& w, const pb::Cover& row, std::uint64_t node, words::reason why) {
+  note(w, {row.vm_id() == 0 ? "cluster" : "vm", row.tenant(), row.vm(), node}, std::move(why));
+}
+
+pb::Policy::Sweep& begin_sweep(pb::Policy& policy) {
+  auto& sweep = *policy.mutable_sweep();
+  sweep.clear_after();
+  sweep.clear_to_test();
+  return sweep;
+}
+
+void hear_due(const at_work& w, const pb::PolicyDue& due, pb::Answer& answer) {
+  auto& all = std::get<policy_table>(w.tables.all);
+  const auto* old = all.find(due.name());
+  if (old == nullptr || (old->turn() != due.turn() && !planted(policy_bug::date_due_twice)))
+    return refuse(answer, errc::conflict, "the policy has changed since");
+  pb::Policy policy = *old;
+  policy.set_turn(w.applied.value());
+  policy.set_turn_ms(w.time_ms);
+  policy.set_next_ms(due.next_ms());
+  policy.set_zone_unknown(due.zone_unknown());
+  if (due.rewinds()) {
+    note_policy(w, policy, make_reason(reason::CLOCK_PUT_BACK, {policy.date()}));
+    policy.clear_date();
+    policy.clear_due_ms();
+  }
+  if (due.date() != 0) {
+    note_policy(w, policy, make_reason(reason::POLICY_DUE, {due.date(), due.skipped()}));
+    policy.set_date(due.date());
+    policy.set_due_ms(due.due_ms());
+    policy.set_due_index(w.applied.value());
+    auto& sweep = begin_sweep(policy);
+    sweep.set_is_due(true);
+    sweep.set_skipped(due.skipped() != 0);
+  }
+  all.put(std::move(policy));
+  answer.mutable_done();
+}
+
+void sweep_on(const at_work& w, const pb::PolicySweep& request, pb::Answer& answer) {
+  const auto* policy = std::get<policy_table>(w.tables.all).find(request.name());
+  if (policy == nullptr || !policy->has_sweep() || policy->sweep().after() != request.after())
+    return refuse(answer, errc::conflict, "the policy has gone on since");
+  sweeper{w, *policy}.go_on();
+  answer.mutable_done();
+}
+
+void follow_vms(const at_work& w) {
+  auto& covers = std::get<cover_table>(w.tables.all);
+  for (const auto& one : w.vms_and_nodes.replaced().vms) {
+    if (one.before && one.after &&
+        (!may_differ(*one.before, *one.after) || planted(policy_bug::cover_outlives_label)))
+      continue;
+    const auto id = (one.after ? one.after : one.before)->id();
+    std::get<policy_table>(w.tables.all).items().for_each([&](const policy_table::item& i) {
+      const pb::Policy& policy = *i.message;
+      if (is_switch(policy)) return;
+      const auto key = cover_key(policy.name(), id);
+      if (!one.after || !takes(policy, *one.after))
+        covers.erase(key);
+      else if (covers.find(key) == nullptr)
+        covers.put(cover_of(w, policy, one.after.get()));
+    });
+  }
+}
+
+}  // namespace blixard::state

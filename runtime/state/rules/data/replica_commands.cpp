@@ -1,0 +1,169 @@
+// Copies of disks: the commands. The rules for one VM are in replicas.hpp, where copies go in
+// replica_placement.hpp, moves in migrations.hpp, drains in drains.hpp.
+#include <algorithm>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/removals.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/detached_replicas.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/verify.hpp"
+#include "runtime/state/rules/vm/migrations.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+std::string node_label(std::uint64_t id) { return "node " + std::to_string(id); }
+
+/// What a person wants to know of a change; none: it is part of each start and end.
+reason told_of(const pb::CopiesChange& change) {
+  switch (change.what()) {
+    case pb::CopiesChange::OUT:
+      return make_reason(reason::COPY_OUT, {change.copy()});
+    case pb::CopiesChange::IN_SYNC:
+      return make_reason(reason::COPY_WHOLE, {change.copy(), change.differed()});
+    case pb::CopiesChange::PROGRESS:
+    case pb::CopiesChange::OPEN:
+    case pb::CopiesChange::CLOSE:
+    case pb::CopiesChange::REWRITE:
+    case pb::CopiesChange::REFIT:
+    case pb::CopiesChange::VERIFY:
+    case pb::CopiesChange::HAND_OVER:
+    case pb::CopiesChange_What_CopiesChange_What_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::CopiesChange_What_CopiesChange_What_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return {};
+}
+
+class copy_commands : at_work {
+ public:
+  explicit copy_commands(const at_work& w) : at_work(w) {}
+
+  void change(const pb::CopiesChange& change, pb::Answer& answer);
+  void place(const pb::CopyPlace& request, pb::Answer& answer);
+
+ private:
+  void leave_bad_copy(pb::Vm& vm, reason::Code why) const;
+  [[nodiscard]] bool doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const;
+  void drop_file(const pb::Vm& vm, node_id node);
+};
+
+/// The copy of the node that runs it has turned out to be old: it goes where a good one is.
+void copy_commands::leave_bad_copy(pb::Vm& vm, reason::Code what) const {
+  const auto from = vm.node();
+  lose_memory(vm, now(), make_reason(what, {from}));
+  leave_files(vm, false);
+  vm.set_generation(vm.generation() + 1);
+  vm.set_node(0);
+  vm.set_pid(0);
+  const bool stopped = vm.desired() == pb::DESIRED_STOPPED;
+  enter(vm, now(), stopped ? pb::PHASE_STOPPED : pb::PHASE_PENDING);
+  const auto why = make_reason(what, {from});
+  set_why(vm, now(), why);
+  note(vm, now(), why);
+}
+
+/// The last good copy is no good either, as where all nodes were put back from backups: then the
+/// copies have to show which of them is the newest. False: that is not what the change says.
+bool copy_commands::doubt_all(const pb::Vm& old, const pb::CopiesChange& change, pb::Vm& vm) const {
+  const bool gives_up = change.what() == pb::CopiesChange::OUT && change.copy() == change.node();
+  const auto is_other_good = [&](const auto& c) { return c.node() != old.node() && is_good(c); };
+  if (level() < doubt_level || !gives_up || change.node() != old.node() || old.node() == 0 ||
+      change.generation() != old.copies_generation() || is_unsure_of_copies(old) ||
+      !is_good_on(old, node_id{old.node()}) ||
+      std::ranges::any_of(old.disks(0).copies(), is_other_good))
+    return false;
+  vm = old;
+  doubt_copies(vm, old.copies_generation() + 1);
+  return true;
+}
+
+void copy_commands::change(const pb::CopiesChange& change, pb::Answer& answer) {
+  if (!change.disk().empty()) return change_loose_copy(*this, change, answer);
+  const auto old = vms_and_nodes.vm(vm_id{change.vm()});
+  if (!old) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(change.vm()));
+  if (change.what() == pb::CopiesChange::HAND_OVER && level() >= live_moves_level)
+    return hand_vm_over(*this, *old, change, answer);
+  pb::Vm next = *old;
+  if (doubt_all(*old, change, next)) {
+    leave_bad_copy(next, reason::COPIES_OLDER);
+    vms_and_nodes.put_vm(std::move(next));
+    answer.mutable_done();
+    return;
+  }
+  if (const auto done = change_copies(next, change, time_ms); !done)
+    return refuse(answer, done.error().code, done.error().message);
+  if (change.what() == pb::CopiesChange::REFIT)
+    refit(*this, next);
+  else if (old->has_verifying() && !next.has_verifying())
+    note_verified(*this, next);
+  else if (change.what() == pb::CopiesChange::OUT && change.copy() == old->node())
+    leave_bad_copy(next, reason::COPY_OLDER);
+  else if (auto told = told_of(change); told.code() != reason::NOTHING)
+    note_seen(next, now(), std::move(told));
+  // Its node has to be told to end it: that is a new wish.
+  if (!is_leaving(*old) && is_leaving(next)) next.set_generation(old->generation() + 1);
+  vms_and_nodes.put_vm(std::move(next));
+  answer.mutable_done();
+}
+
+/// Nobody's any more: another copy has all of it.
+void copy_commands::drop_file(const pb::Vm& vm, node_id node) {
+  std::vector<std::string> ids;
+  for (const auto& disk : vm.disks())
+    if (!disk.id().empty()) ids.push_back(removal_of_copy(disk.id(), vm.copies_generation()));
+  ask_for_removals(vms_and_nodes, {{node, std::move(ids)}});
+}
+
+void copy_commands::place(const pb::CopyPlace& request, pb::Answer& answer) {
+  if (!request.disk().empty()) return place_loose_copy(*this, request, answer);
+  const auto old = vms_and_nodes.vm(vm_id{request.vm()});
+  if (!old)
+    return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
+  if (request.add() != 0 && !vms_and_nodes.is_there(node_id{request.add()}))
+    return refuse(answer, errc::conflict, node_label(request.add()) + " is not there");
+  pb::Vm next = *old;
+  if (const auto done = place_copy(next, request, time_ms); !done)
+    return refuse(answer, done.error().code, done.error().message);
+  add_copies(vms_and_nodes.inventory(), next, time_ms);
+  for (const auto& copy : next.disks(0).copies())
+    if (copy_on(*old, node_id{copy.node()}) == nullptr)
+      withdraw_removals(vms_and_nodes, next, node_id{copy.node()});
+  if (request.drop() != 0 && copy_on(next, node_id{request.drop()}) == nullptr)
+    drop_file(next, node_id{request.drop()});
+  vms_and_nodes.put_vm(std::move(next));
+  answer.mutable_done();
+}
+
+}  // namespace
+
+const noun& copy_noun() {
+  using c = pb::Command;
+  static const noun copies{
+      .commands = {{c::kCopiesChangeFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::copies_change, &copy_commands::change>},
+                   {c::kCopyPlaceFieldNumber, 1, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::copy_place, &copy_commands::place>},
+                   {c::kVmMoveFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::vm_move, move_vm>},
+                   {c::kNodeDrainFieldNumber, 1, proposer::client, room::not_needed,
+                    needs::operator_of_all, run<&c::node_drain, drain_node>}},
+      .queries = {{.field = pb::Query::kMovePlanFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply<&pb::Query::move_plan, plan_move>}}};
+  return copies;
+}
+
+}  // namespace blixard::state

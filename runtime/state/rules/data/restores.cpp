@@ -1,0 +1,250 @@
+// See restores.hpp.
+#include "runtime/state/rules/data/restores.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "messages/domain/health_defaults.hpp"
+#include "messages/domain/restores.hpp"
+#include "runtime/describe/restores.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/vm/vm_create.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr int test_cards_max = 8;
+constexpr std::size_t card_address_bytes = 6;
+constexpr std::uint32_t ask_agent_every_seconds = 2;
+
+const pb::Task* task_row(const at_work& w, std::uint64_t id) {
+  return std::get<task_table>(w.tables.all).find(task_key(id));
+}
+
+/// As if somebody had sent it, with the rights that were asked for before.
+pb::Answer answer_to(const at_work& w, const pb::Command& c) {
+  applied_result out;
+  out.answer = std::make_unique<pb::Answer>();
+  rule_of_command(static_cast<std::uint32_t>(c.op_case()))->run(w, c, out);
+  return std::move(*out.answer);
+}
+
+bool went_well(const pb::Answer& part, pb::Answer& whole) {
+  if (part.error() == 0) return true;
+  refuse(whole, static_cast<errc>(part.error()), part.message(), part.hint());
+  if (part.has_decision()) *whole.mutable_decision() = part.decision();
+  return false;
+}
+
+pb::Answer check_with(const at_work& w, const pb::VmCreate& create, const pb::Image& image) {
+  pb::VmCheck check;
+  *check.mutable_create() = create;
+  *check.mutable_image() = image;
+  pb::Answer out;
+  check_vm(w, check, out);
+  return out;
+}
+
+// ---------------------------------------------------------------- the VM of a test
+
+/// The same machine, and nothing else: no labels, ports, order or group, one copy, one run.
+pb::VmSpec spec_of_test(const pb::VmSpec& had, const pb::Task& task) {
+  pb::VmSpec out;
+  out.set_name(vm_of_test(task.id()));
+  out.set_tenant(task.tenant());
+  out.set_backend(pb::BACKEND_QEMU);
+  out.set_vcpus(had.vcpus());
+  out.set_tpm(had.tpm());
+  out.set_os(had.os());
+  out.set_hardware(had.hardware());
+  out.set_cpu(had.cpu());
+  out.set_firmware(had.firmware());
+  out.set_memory_bytes(had.memory_bytes());
+  out.set_disk_bytes(had.disk_bytes());
+  out.set_boots_own_disk(had.boots_own_disk());
+  if (had.screen()) out.set_screen(true);
+  out.mutable_qemu()->set_append(had.qemu().append());
+  if (had.has_first_boot()) out.mutable_first_boot();  // cloud-init waits for a drive
+  *out.mutable_placement()->mutable_constraints() = had.placement().constraints();
+  out.set_copies(1);
+  out.set_priority(0);
+  out.mutable_restart()->set_when(pb::RESTART_NEVER);
+  auto& agent = *out.mutable_health();
+  agent.set_kind(pb::HealthCheck::AGENT);
+  agent.set_interval_seconds(ask_agent_every_seconds);
+  agent.set_boot_seconds(health_limits::boot_seconds);  // the test's time is its node's matter
+  return out;
+}
+
+/// Files of the host are those that an admin has given to the living VM, whatever the backup names.
+bool take_kernel(const at_work& w, const pb::VmSpec& had, const pb::Task& task, pb::VmSpec& spec,
+                 pb::Answer& answer) {
+  if (had.qemu().kernel().empty()) return true;
+  const auto living = w.vms_and_nodes.vm(task.tenant(), task.vm());
+  if (!living || living->spec().qemu().kernel().empty()) {
+    refuse(answer, errc::invalid_state,
+           "the backup boots a kernel of the host, and no VM " + quote(task.vm()) + " has one now",
+           "an admin can restore it: `backup restore --vm " + task.vm() + " --as " + task.vm() +
+               "-old`");
+    return false;
+  }
+  spec.mutable_qemu()->set_kernel(living->spec().qemu().kernel());
+  spec.mutable_qemu()->set_initrd(living->spec().qemu().initrd());
+  return true;
+}
+
+/// Pinned, so that it is never started elsewhere: where its files are, if it fits there.
+bool make_test(const at_work& w, const pb::Task& task, const pb::Image& image, pb::VmCreate& create,
+               pb::Answer& answer) {
+  auto spec = spec_of_test(create.spec(), task);
+  if (!take_kernel(w, create.spec(), task, spec, answer)) return false;
+  spec.set_image(image.name());
+  pb::TestVm test;
+  test.set_task(task.id());
+  test.set_of(task.vm());
+  for (const auto& nic : create.restored().nics())
+    if (nic.mac().size() == card_address_bytes && test.macs_size() < test_cards_max)
+      test.add_macs(nic.mac());
+  *create.mutable_spec() = std::move(spec);
+  create.clear_restored();
+  *create.mutable_restored()->mutable_test() = std::move(test);
+
+  const auto anywhere = check_with(w, create, image);
+  if (!went_well(anywhere, answer)) return false;
+  const auto& in = w.vms_and_nodes.inventory();
+  const auto& whole = anywhere.vm().spec();
+  create.mutable_spec()->mutable_placement()->set_node(
+      fits(in, whole, node_id{task.node()}) ? task.node() : plan(in, whole).node());
+  return true;
+}
+
+// ---------------------------------------------------------------- the commands
+
+/// The image first; it goes again if the VM cannot be.
+bool store_both(const at_work& w, const pb::Task& task, const pb::Image& image,
+                const pb::VmCreate& create, pb::Answer& answer) {
+  auto& images = std::get<image_table>(w.tables.all);
+  if (images.find(image.name()) != nullptr) {
+    refuse(answer, errc::conflict, "there is an image " + quote(image.name()),
+           "run the command again");
+    return false;
+  }
+  pb::Command c;
+  *c.mutable_image_add()->mutable_image() = image;
+  c.mutable_image_add()->set_node(task.node());
+  if (!went_well(answer_to(w, c), answer)) return false;
+  *c.mutable_vm_create() = create;
+  if (went_well(answer_to(w, c), answer)) return true;
+  images.erase(image.name());
+  return false;
+}
+
+}  // namespace
+
+void needs_to_return(const machine::tables& t, const pb::Command& c, judge& j) {
+  const auto& create = c.backup_return().create();
+  if (create.restored().has_test())
+    return j.takes(pb::ROLE_OPERATOR, tenant_or_default(create.spec().tenant()), "`backup test`");
+  pb::Command as_typed;
+  *as_typed.mutable_vm_create() = create;
+  needs::vm_create(t, as_typed, j);
+}
+
+void return_backup(const at_work& w, const pb::BackupReturn& request, pb::Answer& answer) {
+  pb::VmCreate create = request.create();
+  const bool is_test = create.restored().has_test();
+  const std::string tenant{tenant_or_default(create.spec().tenant())};
+  const auto name = is_test ? vm_of_test(request.task()) : create.spec().name();
+  pb::Image image = request.image();
+  image.set_name(image_of_task(request.task()));
+  image.set_tenant(tenant);
+  image.set_passing(true);
+  create.mutable_spec()->set_image(image.name());
+  if (const auto made = w.vms_and_nodes.vm(tenant, name);
+      made && made->spec().image() == image.name()) {  // it came twice
+    *answer.mutable_vm() = *made;
+    return;
+  }
+  if (!may_finish(w, request.task(), answer)) return;
+  const auto* row = task_row(w, request.task());
+  if (row == nullptr || row->tenant() != tenant ||
+      row->kind() != (is_test ? pb::Task::BACKUP_TEST : pb::Task::RESTORE))
+    return refuse(answer, errc::invalid_argument, "no task fetches this backup");
+  const pb::Task task = *row;
+  if (is_test && !make_test(w, task, image, create, answer)) return;
+  const auto checked = check_with(w, create, image);
+  if (!went_well(checked, answer)) return;
+  if (request.only_check()) {
+    *answer.mutable_vm() = checked.vm();
+    return;
+  }
+  if (!store_both(w, task, image, create, answer)) return;
+  pb::Vm vm = *w.vms_and_nodes.vm(tenant, name);
+  note(vm, w.now(),
+       make_reason(reason::CAME_FROM_BACKUP, {static_cast<std::uint64_t>(request.taken_ms())},
+                   {request.of()}));
+  *answer.mutable_vm() = vm;
+  w.vms_and_nodes.put_vm(std::move(vm));
+  if (!is_test) finish_task(w, task.id());
+}
+
+/// Of a task that has ended it is old news; one that was cancelled has no result.
+void hear_of_test(const at_work& w, const pb::BackupTested& news, pb::Answer& answer) {
+  answer.mutable_done();
+  const auto* row = task_row(w, news.task());
+  if (row == nullptr || row->kind() != pb::Task::BACKUP_TEST) return;
+  if (!may_finish(w, news.task(), answer)) return;
+  const pb::Task task = *row;
+  pb::BackupTest test = news.test();
+  test.set_time_ms(w.time_ms);
+  test.clear_reason();
+  note(w, {"vm", task.tenant(), task.vm(), task.node()}, words::reason_of(test));
+  note_test(w, task.tenant(), task.vm(), test);
+  finish_task(w, task.id());
+}
+
+bool is_of_running_test(const at_work& w, const pb::VmCreate& create, pb::Answer& answer) {
+  const auto* row = task_row(w, create.restored().test().task());
+  if (row != nullptr && row->kind() == pb::Task::BACKUP_TEST &&
+      row->tenant() == create.spec().tenant() && create.spec().name() == vm_of_test(row->id()))
+    return true;
+  refuse(answer, errc::invalid_argument, "no test of a backup needs this VM");
+  return false;
+}
+
+bool is_no_test(const pb::Vm& vm, pb::Answer& answer) {
+  if (!vm.has_test()) return true;
+  const auto& of = vm.test().of();
+  refuse(answer, errc::invalid_state,
+         "VM " + quote(vm.spec().name()) + " only tests a backup, and is deleted afterwards",
+         "`backup restore --vm " + of + " --as " + of + "-old` makes a VM that stays");
+  return false;
+}
+
+void clear_test(const at_work& w, const pb::Task& task) {
+  const auto vm = w.vms_and_nodes.vm(task.tenant(), vm_of_test(task.id()));
+  if (vm && vm->has_test()) {
+    pb::Command c;
+    auto& remove = *c.mutable_vm_action();
+    remove.set_tenant(task.tenant());
+    remove.set_name(vm->spec().name());
+    remove.set_action(pb::VM_DELETE);
+    remove.set_force(true);
+    (void)answer_to(w, c);
+  }
+  auto& images = std::get<image_table>(w.tables.all);
+  const auto name = image_of_task(task.id());
+  if (const auto* image = images.find(name);
+      image != nullptr && image->passing() && image->tenant() == task.tenant())
+    images.erase(name);
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,343 @@
+// See trash.hpp.
+#include "runtime/state/rules/data/trash.hpp"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "messages/domain/trash.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::string_view with_disks = "1-";  // their keys begin so
+
+trash_table& trash_of(const at_work& w) { return std::get<trash_table>(w.tables.all); }
+const trash_table& trash_of(const machine::tables& t) { return std::get<trash_table>(t.all); }
+
+std::uint32_t keep_deleted_seconds(const machine::tables& t) {
+  const auto& all = settings_of(t);
+  return all.has_keep_deleted_seconds() ? all.keep_deleted_seconds() : usual_keep_deleted_seconds;
+}
+
+std::string twenty_digits(std::uint64_t n) {
+  const auto digits = std::to_string(n);
+  return std::string(20 - digits.size(), '0') + digits;
+}
+
+/// Those without a disk come first, then the oldest.
+std::string trash_key(const pb::Vm& vm, log_index at) {
+  return std::string{vm.disks().empty() ? "0-" : with_disks} + twenty_digits(at.value()) + "-" +
+         twenty_digits(vm.id());
+}
+
+std::vector<node_id> nodes_with_copies(const pb::Vm& vm) {
+  std::vector<node_id> out;
+  if (vm.disks().empty()) return out;
+  for (const auto& copy : vm.disks(0).copies()) out.emplace_back(copy.node());
+  return out;
+}
+
+/// Without its secrets, and without the disks that outlive it.
+pb::DeletedVm record_of(const at_work& w, const pb::Vm& deleted) {
+  pb::DeletedVm out;
+  auto& vm = *out.mutable_vm();
+  vm = deleted;
+  for (const auto& disk : deleted.disks()) {
+    if (!outlives(deleted, disk)) continue;
+    auto& attached = *out.add_attached();
+    attached.set_id(disk.id());
+    attached.set_name(disk.name());
+    (void)take_out(vm, place_of(vm, disk.name()), w.time_ms);
+  }
+  const auto& spec = vm.spec();
+  if (!spec.first_boot().user_data().empty()) out.add_secrets("--user-data");
+  if (!spec.first_boot().password_hash().empty()) out.add_secrets("--password-hash");
+  if (!spec.process().env().empty() || !vm.next().process().env().empty()) out.add_secrets("--env");
+  leave_out_secrets(vm);
+  vm.clear_runs_as();
+  vm.clear_verifying();
+  out.set_key(trash_key(vm, w.applied));
+  out.set_deleted_ms(w.time_ms);
+  out.set_deleted_index(w.applied.value());
+  return out;
+}
+
+/// As on each node with a copy.
+pb::TrashedFiles trashed_files(const pb::DeletedVm& deleted) {
+  const auto& vm = deleted.vm();
+  const auto ids = file_ids(vm);  // the work folder's, then those of its disks
+  pb::TrashedFiles out;
+  out.set_key(deleted.key());
+  out.set_vm(vm.id());
+  out.set_held(vm.trashing().held());
+  if (vm.trashing().folder()) out.set_folder(ids.front());
+  std::size_t next = 1;
+  for (const auto& disk : vm.disks()) {
+    if (!disk.image().empty()) continue;
+    const auto& id = ids[next++];
+    out.add_disks(id);
+    if (!disk.format().empty()) out.add_needed(vm.backend() == pb::BACKEND_PROCESS ? ids[0] : id);
+  }
+  return out;
+}
+
+/// It cannot be taken back any more. `for_good`: else its files stay, as set-aside ones.
+void discard(const at_work& w, const std::string& key, reason why, bool for_good = true) {
+  const pb::DeletedVm deleted = *trash_of(w).find(key);
+  const auto& vm = deleted.vm();
+  if (!planted(bug::trash_outlives_files)) take_from_trash(w, deleted.key());
+  note(w, {"vm", vm.spec().tenant(), vm.spec().name()}, std::move(why));
+  if (!for_good) return;
+  auto ids = file_ids(vm);
+  // Its work folder went with the VM, and a VM of a backup may have that id by now.
+  if (!vm.trashing().folder()) ids.erase(ids.begin());
+  removal_lists removals;
+  for (const auto node : nodes_with_files(vm)) removals[node] = ids;
+  ask_for_removals(w.vms_and_nodes, removals);
+}
+
+/// The trash, or that of one node, has no place for one more.
+void make_place(const at_work& w, const std::string& key) {
+  const auto* oldest = trash_of(w).find(key);
+  if (oldest != nullptr)
+    discard(w, key, make_reason(reason::TRASH_MADE_ROOM), !oldest->vm().trashing().held());
+}
+
+void list_on(const at_work& w, node_id id, pb::TrashedFiles files) {
+  auto& all = w.vms_and_nodes;
+  if (const auto full = all.node(id); full->trash_size() >= node_trash_max)
+    make_place(w, full->trash(0).key());
+  pb::Node node = *all.node(id);
+  // As sure as it was of the VM a moment ago.
+  if (all.is_there(id)) files.set_seen(pb::TrashedFiles::THERE);
+  *node.add_trash() = std::move(files);
+  all.put_node(std::move(node));
+}
+
+// ---------------------------------------------------------------- commands, queries
+
+void remove_by_hand(const at_work& w, const pb::TrashRef& which, pb::Answer& answer) {
+  const auto* deleted = find_deleted(w.tables, which, answer);
+  if (deleted == nullptr) return;
+  discard(w, deleted->key(), make_reason(reason::TRASH_DELETED));
+  answer.mutable_done();
+}
+
+/// The key names one deletion: an entry that comes late finds nothing.
+void expire(const at_work& w, const pb::TrashExpire& request, pb::Answer& answer) {
+  const auto* deleted = trash_of(w).find(request.key());
+  if (deleted == nullptr) return refuse(answer, errc::not_found, "it is not in the trash");
+  const auto until_ms = kept_until_ms(*deleted);
+  if (until_ms == 0 || (request.room() == 0 && w.time_ms < until_ms))
+    return refuse(answer, errc::invalid_state, "its time in the trash is not over");
+  discard(w, request.key(),
+          request.room() == 0 ? make_reason(reason::TRASH_EXPIRED)
+                              : make_reason(reason::TRASH_MADE_ROOM, {request.room()}));
+  answer.mutable_done();
+}
+
+std::unique_ptr<listing> list_deleted(const machine::tables& t, const pb::Query& query,
+                                      const list_options& options) {
+  return std::make_unique<named_listing<trash_table, pb::TrashItems>>(
+      pb::Answer::kTrashFieldNumber, trash_of(t), query.trash_list().limit(),
+      query.trash_list().after(),
+      [asker = options.of_asker, nodes = t.vms_and_nodes.publish()](const trash_table::item& i) {
+        if (!asker.sees(i.message->vm().spec().tenant())) return std::string{};
+        pb::DeletedVm shown = *i.message;
+        shown.mutable_vm()->clear_events();
+        for (const auto node : ready_nodes(*nodes, shown)) shown.add_ready(node);
+        return shown.SerializeAsString();
+      });
+}
+
+}  // namespace
+
+void decide_trashing(const at_work& w, const pb::VmAction& how, pb::Vm& vm) {
+  const auto seconds = keep_deleted_seconds(w.tables);
+  // With --keep-disk nothing is lost, and the VM could not come back with its disks.
+  if (w.level() < trash_level || how.now() || how.keep_disks() || seconds == 0) return;
+  auto& trashing = *vm.mutable_trashing();
+  trashing.set_seconds(seconds);
+  if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
+    trashing.set_by(name_of(who));
+  // A process writes there; of the user's own image the node keeps there what it may open.
+  const bool is_qemu = vm.backend() == pb::BACKEND_QEMU || vm.spec().backend() == pb::BACKEND_QEMU;
+  trashing.set_folder(!is_qemu ? has_own_disk(vm) : !vm.spec().qemu().disk_image().empty());
+}
+
+void supersede(const at_work& w, const pb::Vm& vm) {
+  auto& trash = trash_of(w);
+  std::vector<pb::DeletedVm> earlier;
+  // Where neither has a disk, no data can be taken for other data.
+  const auto from = has_any_disk(vm) ? std::string_view{} : with_disks;
+  trash.items().for_each_from(from, [&](const trash_table::item& i) {
+    const auto& spec = i.message->vm().spec();
+    if (spec.name() == vm.spec().name() && spec.tenant() == vm.spec().tenant() &&
+        !i.message->superseded())
+      earlier.push_back(*i.message);
+    return true;
+  });
+  for (auto& deleted : earlier) {
+    deleted.set_superseded(true);
+    trash.put(std::move(deleted));
+  }
+}
+
+void put_into_trash(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists& removals) {
+  auto& trash = trash_of(w);
+  if (trash.items().size() >= trash_max) {
+    std::string first;
+    trash.items().for_each_from(std::string_view{}, [&](const trash_table::item& i) {
+      first = i.message->key();
+      return false;
+    });
+    // What has no disk takes no place from what has one.
+    if (!has_any_disk(vm) && !trash.find(first)->vm().disks().empty())
+      return add_removals(vm, clean, removals);
+    make_place(w, first);
+  }
+  auto deleted = record_of(w, vm);
+  const auto files = trashed_files(deleted);
+  const auto folder = file_ids(vm).front();
+  for (const auto node : nodes_with_files(vm, clean))
+    if (!vm.trashing().folder() || copy_on(deleted.vm(), node) == nullptr)
+      removals[node].push_back(folder);
+  if (planted(bug::trash_keeps_nothing)) add_removals(vm, {}, removals);
+  for (const auto node : nodes_with_copies(deleted.vm())) list_on(w, node, files);
+  trash.put(std::move(deleted));
+}
+
+void take_from_trash(const at_work& w, const std::string& key) {
+  for (const auto id : nodes_with_copies(trash_of(w).find(key)->vm())) {
+    const auto old = w.vms_and_nodes.node(id);
+    if (!old) continue;
+    pb::Node node = *old;
+    auto& listed = *node.mutable_trash();
+    listed.erase(std::remove_if(listed.begin(), listed.end(),
+                                [&](const auto& files) { return files.key() == key; }),
+                 listed.end());
+    w.vms_and_nodes.put_node(std::move(node));
+  }
+  trash_of(w).erase(key);
+}
+
+const pb::DeletedVm* find_deleted(const machine::tables& t, const pb::TrashRef& which,
+                                  pb::Answer& answer) {
+  const auto tenant = tenant_or_default(which.tenant());
+  const auto is_meant = [&](const pb::Vm& vm) {
+    return vm.spec().name() == which.name() && vm.spec().tenant() == tenant &&
+           (which.vm() == 0 || which.vm() == vm.id());
+  };
+  // It is the one that was deleted last, and no older one is to be taken for it.
+  const auto going = t.vms_and_nodes.vm(tenant, which.name());
+  if (going && going->desired() == pb::DESIRED_DELETED && is_meant(*going)) {
+    refuse(answer, errc::invalid_state, "VM " + quote(which.name()) + " is still shutting down",
+           "`wait vm " + which.name() + " --for deleted` first");
+    return nullptr;
+  }
+  const pb::DeletedVm* last = nullptr;
+  trash_of(t).items().for_each([&](const trash_table::item& i) {
+    const bool is_later = last == nullptr || last->deleted_index() < i.message->deleted_index();
+    if (is_later && is_meant(i.message->vm())) last = i.message.get();
+  });
+  if (last != nullptr && last->superseded() && which.vm() == 0) {
+    refuse(answer, errc::invalid_state,
+           "the last VM called " + quote(which.name()) +
+               " is not in the trash: the one there is an earlier VM of that name",
+           "`trash list` says when it was deleted; --id " + std::to_string(last->vm().id()) +
+               " means that one");
+    return nullptr;
+  }
+  if (last != nullptr) return last;
+  std::string what = "there is no VM " + quote(which.name());
+  if (which.vm() != 0) what += " with the id " + std::to_string(which.vm());
+  if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
+  refuse(answer, errc::not_found, what + " in the trash", "see `trash list`");
+  return nullptr;
+}
+
+const pb::DeletedVm* deleted_with_files(const machine::tables& t, std::string_view id) {
+  const pb::DeletedVm* found = nullptr;
+  trash_of(t).items().for_each([&](const trash_table::item& i) {
+    const auto& vm = i.message->vm();
+    const auto is_it = [&](const pb::Disk& disk) { return disk.id() == id; };
+    if ((vm.trashing().folder() && vm.uuid() == id) || std::ranges::any_of(vm.disks(), is_it))
+      found = i.message.get();
+  });
+  return found;
+}
+
+void list_trash(const machine::tables& t, pb::Node& node) {
+  node.clear_trash();
+  trash_of(t).items().for_each([&](const trash_table::item& i) {
+    if (copy_on(i.message->vm(), node_id{node.id()}) != nullptr)
+      *node.add_trash() = trashed_files(*i.message);
+  });
+}
+
+void note_trash(const pb::NodeFiles& told, pb::Node& node) {
+  std::map<std::string_view, const pb::TrashedFiles*> news;
+  for (const auto& one : told.trash()) news[one.key()] = &one;
+  for (auto& files : *node.mutable_trash()) {
+    const auto it = news.find(files.key());
+    if (it == news.end() || !pb::TrashedFiles::Seen_IsValid(it->second->seen())) continue;
+    files.set_seen(it->second->seen());
+    files.set_bytes(std::min(it->second->bytes(), spec_limits::disk_max));
+  }
+}
+
+pb::TrashedFiles::Seen seen_on(const inventory& in, const pb::DeletedVm& deleted, node_id node) {
+  const auto* n = in.find(node);
+  if (n == nullptr || !is_healthy(*n->facts)) return pb::TrashedFiles::UNSEEN;
+  const auto& listed = n->facts->trash();
+  const auto it = std::ranges::find(listed, deleted.key(), &pb::TrashedFiles::key);
+  return it == listed.end() ? pb::TrashedFiles::UNSEEN : it->seen();
+}
+
+std::vector<std::uint64_t> ready_nodes(const inventory& in, const pb::DeletedVm& deleted) {
+  auto out = homes_of(deleted.vm(), in.level);
+  std::erase_if(out, [&](std::uint64_t home) {
+    return seen_on(in, deleted, node_id{home}) != pb::TrashedFiles::THERE;
+  });
+  return out;
+}
+
+std::vector<std::shared_ptr<const pb::DeletedVm>> machine::trash_after(const std::string& after,
+                                                                       std::size_t max) const {
+  std::vector<std::shared_ptr<const pb::DeletedVm>> out;
+  trash_of(*t_).items().for_each_from(std::string_view{after}, [&](const trash_table::item& i) {
+    if (i.message->key() != after) out.push_back(i.message);
+    return out.size() < max;
+  });
+  return out;
+}
+
+const noun& trash_noun() {
+  using c = pb::Command;
+  static const noun trash{
+      .commands = {{c::kVmUndeleteFieldNumber, trash_level, proposer::client, room::not_needed,
+                    needs::vm_undelete, run<&c::vm_undelete, undelete_vm>},
+                   {c::kTrashDeleteFieldNumber, trash_level, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::trash_delete, remove_by_hand>},
+                   {c::kTrashExpireFieldNumber, trash_level, proposer::node, room::not_needed,
+                    needs::a_node, run<&c::trash_expire, expire>}},
+      .queries = {{.field = pb::Query::kTrashListFieldNumber,
+                   .needs = needs::any_role,
+                   .list = list_deleted}}};
+  return trash;
+}
+
+}  // namespace blixard::state

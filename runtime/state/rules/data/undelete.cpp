@@ -1,0 +1,306 @@
+// `vm undelete`: a VM comes back from the trash (trash.hpp), stopped, with the number and the disks
+// that it had.
+//
+// It has given up its name, quota, addresses and share of a node, and asks for them as a new VM
+// does. Its data comes first: without a node that is there and has a good copy, it is refused. With
+// `force` it comes back all the same, bound to its disk as any VM is whose node is away.
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/start_after.hpp"
+#include "runtime/state/rules/vm/vm_create.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Nothing is stored before all of it has worked.
+class undeletion : at_work {
+ public:
+  undeletion(const at_work& w, const pb::VmUndelete& request, const pb::DeletedVm& deleted,
+             pb::Answer& answer)
+      : at_work(w), request_(request), deleted_(deleted), vm_(deleted.vm()), answer_(answer) {}
+
+  void run() {
+    rest();
+    lift_job(vm_, now());
+    if (!take_name() || !all_admit(*this, {spec().tenant(), 1, needs_of(spec())}, answer_) ||
+        !find_data() || !find_images() || !take_addresses())
+      return;
+    leave_out_circles(vms_and_nodes, *vm_.mutable_spec());
+    const pb::VmSpec alone = spec();  // disks that no VM has are counted on their nodes
+    if (take_attached() && find_seat(alone)) store();
+  }
+
+ private:
+  [[nodiscard]] const pb::VmSpec& spec() const { return vm_.spec(); }
+  [[nodiscard]] std::string label() const { return "VM " + quote(deleted_.vm().spec().name()); }
+  /// The same command, for a hint.
+  [[nodiscard]] std::string again(const std::string& as, bool force) const {
+    const auto id = request_.which().vm();
+    return "`vm undelete " + deleted_.vm().spec().name() +
+           (id == 0 ? "" : " --id " + std::to_string(id)) + (as.empty() ? "" : " --as " + as) +
+           (force ? " --force`" : "`");
+  }
+  [[nodiscard]] std::string by_force() const { return again(request_.name(), true); }
+  /// A copy is out where an attached disk is not. One that was found must be left; where none was
+  /// found, any of them may be the last one.
+  [[nodiscard]] bool keeps_data(const pb::Vm& with) const {
+    const auto is_left = [&](std::uint64_t node) { return is_good_on(with, node_id{node}); };
+    return ready_.empty() ? std::ranges::all_of(homes_of(vm_, level()), is_left)
+                          : std::ranges::any_of(ready_, is_left);
+  }
+  bool no(errc code, std::string why, std::string hint) {
+    refuse(answer_, code, std::move(why), std::move(hint));
+    return false;
+  }
+
+  void rest();
+  [[nodiscard]] bool take_name();
+  [[nodiscard]] bool find_data();
+  [[nodiscard]] bool refuse_without_data(node_id home);
+  [[nodiscard]] bool find_images();
+  [[nodiscard]] bool take_addresses();
+  [[nodiscard]] bool take_attached();
+  [[nodiscard]] bool has_room_on(node_id node, const resources& needs);
+  [[nodiscard]] bool find_seat(const pb::VmSpec& alone);
+  void store();
+
+  const pb::VmUndelete& request_;
+  const pb::DeletedVm deleted_;
+  pb::Vm vm_;
+  pb::Answer& answer_;
+  std::vector<std::uint64_t> ready_;  // nodes that have shown its disks
+  std::vector<std::string> joined_;   // keys of disks that no VM had
+  node_id seat_;                      // that is there, and gets it
+};
+
+/// As a stopped VM that has lost its node. Nothing of its last run counts.
+void undeletion::rest() {
+  if (vm_.node() != 0) leave_files(vm_, false);
+  vm_.set_generation(vm_.generation() + 1);
+  vm_.set_desired(pb::DESIRED_STOPPED);
+  enter(vm_, now(), pb::PHASE_STOPPED);
+  vm_.set_node(0);
+  vm_.set_pid(0);
+  vm_.clear_force_stop();
+  vm_.clear_accelerator();
+  vm_.clear_move_to();
+  vm_.clear_move();
+  vm_.clear_joining();
+  vm_.clear_disks_reason();
+  vm_.clear_outgrown();
+  vm_.clear_left_behind();
+  vm_.clear_trashing();
+  vm_.clear_health();
+  vm_.clear_health_why();
+  vm_.clear_health_ms();
+  clear_why(vm_);
+  forgive(vm_);
+  auto back = make_reason(reason::UNDELETED);
+  if (!request_.name().empty() && request_.name() != spec().name()) back.add_names(spec().name());
+  note(vm_, now(), std::move(back));
+  // A VM of a backup is that machine by now.
+  if (!vm_.uuid().empty() && vms_and_nodes.by<disk_index>().with_machine(vm_.uuid()))
+    vm_.set_uuid(made_disk_id(applied, time_ms, vm_.uuid()));
+}
+
+bool undeletion::take_name() {
+  if (!request_.name().empty()) vm_.mutable_spec()->set_name(request_.name());
+  const auto& name = spec().name();
+  if (!is_dns_label(name)) return no(errc::invalid_argument, quote(name) + name_rule, {});
+  const auto hint = again(name + "-old", request_.force()) + " renames it";
+  if (vms_and_nodes.vm(spec().tenant(), name))
+    return no(errc::already_exists, "another VM is called " + quote(name), hint);
+  if (vms_and_nodes.vms().size() >= limits::vms_max)
+    return no(errc::quota_exceeded, "the cluster holds 1000000 VMs, its limit", {});
+  if (has_own_disk(vm_) && !is_disk_name_free(vms_and_nodes, spec().tenant(), name, answer_))
+    return no(errc::already_exists, "another disk is called " + quote(name), hint);
+  return std::ranges::all_of(vm_.disks(), [&](const pb::Disk& disk) {
+    if (disk.name() == name && has_own_disk(vm_))
+      return no(errc::already_exists, "one of its disks is called " + quote(name), hint);
+    return disk.name().empty() ||
+           is_disk_name_free(vms_and_nodes, spec().tenant(), disk.name(), answer_);
+  });
+}
+
+bool undeletion::find_data() {
+  const auto& in = vms_and_nodes.inventory();
+  const auto homes = homes_of(vm_, level());
+  ready_ = ready_nodes(in, deleted_);
+  if (homes.empty()) return true;  // it has written nowhere
+  if (ready_.empty() && !request_.force()) {
+    // A node that may still have it is the better news.
+    const auto unseen = std::ranges::find_if(homes, [&](std::uint64_t home) {
+      return seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::UNSEEN;
+    });
+    return refuse_without_data(node_id{unseen == homes.end() ? homes.front() : *unseen});
+  }
+  for (const auto home : homes)
+    if (seen_on(in, deleted_, node_id{home}) == pb::TrashedFiles::MISSING)
+      take_copy_out(vm_, node_id{home}, time_ms);  // but for the last one
+  if (!ready_.empty()) return true;
+  auto unseen = make_reason(reason::BACK_UNSEEN);
+  unseen.mutable_n()->Add(homes.begin(), homes.end());
+  note(vm_, now(), std::move(unseen));
+  return true;
+}
+
+bool undeletion::refuse_without_data(node_id home) {
+  const auto disk = "the disk of " + label();
+  const auto node = "node " + to_string(home);
+  if (!vms_and_nodes.is_there(home))
+    return no(errc::invalid_state, disk + " is on " + node + ", which is not up",
+              by_force() + " takes it back now; it can start when that node is back");
+  if (seen_on(vms_and_nodes.inventory(), deleted_, home) == pb::TrashedFiles::UNSEEN)
+    return no(errc::invalid_state, node + " has just started, and is still looking for " + disk,
+              "try again in a few seconds");
+  return no(errc::invalid_state, disk + " is not on " + node + " any more",
+            "put its files back; or " + by_force() +
+                " takes the VM back without them, and it does not start by itself");
+}
+
+/// A disk that was never written to has yet to be made of its image.
+bool undeletion::find_images() {
+  const auto is_gone = [&](const pb::Disk& disk) {
+    bool gone = !disk.base().empty() && disk.format().empty();
+    std::get<image_table>(tables.all).items().for_each([&](const image_table::item& i) {
+      for (const auto& file : i.message->files()) gone = gone && file.hash() != disk.base();
+    });
+    return gone;
+  };
+  if (std::ranges::none_of(vm_.disks(), is_gone)) return true;
+  return no(errc::invalid_state,
+            "the image that the disk of " + label() + " was to be made of has been deleted",
+            "add the same file again: see `help image add`");
+}
+
+bool undeletion::take_addresses() {
+  auto without = make_reason(reason::BACK_WITHOUT);
+  *without.mutable_names() = deleted_.secrets();
+  const pb::Vm before = vm_;
+  if (vm_.has_next()) {  // nobody has kept these for it
+    vm_.mutable_next()->clear_nic_specs();
+    vm_.mutable_next()->clear_nics();
+  }
+  if (!take_back_addresses(*this, vm_, answer_)) return false;
+  if (spec().publish_size() != before.spec().publish_size()) without.add_names("--publish");
+  const auto address = [](const pb::Nic& nic) { return nic.address(); };
+  const bool same = std::ranges::equal(before.nics(), vm_.nics(), {}, address, address);
+  const auto given = [](const pb::VmSpec& s) {
+    return std::ranges::count_if(s.nics(), [](const auto& nic) { return !nic.mac().empty(); });
+  };
+  const bool has_macs = given(spec()) == given(before.spec());
+  if (!has_macs) without.add_names("--mac");
+  if (spec().uuid() != before.spec().uuid()) without.add_names("--uuid");
+  if (same && has_macs) *vm_.mutable_spec()->mutable_nics() = before.spec().nics();
+  if (eject_deleted(*this, vm_)) without.add_names("--cdrom");
+  if (!same && !before.nics().empty()) without.add_names("--ip");
+  if (!before.next().nics().empty()) without.add_names("--network");
+  if (!without.names().empty()) note(vm_, now(), std::move(without));
+  return true;
+}
+
+/// The disks that outlived it, as they are by now.
+bool undeletion::take_attached() {
+  for (const auto& was : deleted_.attached()) {
+    const auto* disk = vms_and_nodes.loose_disk_of(was.id());
+    const auto user = vms_and_nodes.owner_of(was.id());
+    const bool is_free = disk != nullptr && disk->waits_for().empty() &&
+                         (!disk->doubted() || is_unsure_of_copies(vm_) || vm_.disks().empty());
+    if (pb::Vm with = vm_; is_free && join(with, *disk, time_ms) && keeps_data(with)) {
+      vm_ = std::move(with);
+      joined_.push_back(disk->key());
+      continue;
+    }
+    if (!request_.force())
+      return no(errc::invalid_state,
+                label() + " had disk " + quote(was.name()) + ", which " +
+                    (user              ? "VM " + quote(user->spec().name()) + " has now"
+                     : disk == nullptr ? std::string{"has been deleted"}
+                     : is_free ? std::string{"is not on a node where its own disk was found"}
+                               : std::string{"cannot be attached to it now"}),
+                by_force() + " takes it back without that disk");
+    note(vm_, now(), make_reason(reason::BACK_WITHOUT_DISK, {}, {was.name()}));
+  }
+  return true;
+}
+
+bool undeletion::has_room_on(node_id node, const resources& needs) {
+  const auto& n = *vms_and_nodes.inventory().find(node);
+  const auto lacks = [](std::uint64_t more, std::uint64_t taken, std::uint64_t all) {
+    return more != 0 && taken + more > all;
+  };
+  const char* what = nullptr;
+  if (lacks(needs.vcpus, n.allocated.vcpus, n.capacity.vcpus)) what = "vcpus";
+  if (lacks(needs.memory_bytes, n.allocated.memory_bytes, n.capacity.memory_bytes)) what = "memory";
+  if (n.capacity.disk_bytes != 0 &&
+      lacks(needs.disk_bytes, n.allocated.disk_bytes, n.capacity.disk_bytes))
+    what = "disk space";
+  return what == nullptr || n.facts->state() == pb::NODE_LEFT ||
+         no(errc::unplaceable,
+            "node " + to_string(node) + " has the disk of " + label() + ", and too little " + what +
+                " left for it",
+            "move or delete another VM there: see `vm list --node " + to_string(node) + "`");
+}
+
+/// In every phase a VM has its share of a node with its disk.
+bool undeletion::find_seat(const pb::VmSpec& alone) {
+  auto homes = homes_of(vm_, level());
+  if (homes.empty()) return true;
+  const bool has_own_files = !homes_of(deleted_.vm(), level()).empty();
+  std::erase_if(homes, [&](std::uint64_t home) {
+    return has_own_files ? std::ranges::find(ready_, home) == ready_.end()
+                         : !vms_and_nodes.is_there(node_id{home});
+  });
+  if (!homes.empty() && !is_unsure_of_copies(vm_)) {
+    auto verdict = plan(vms_and_nodes.inventory(), alone,
+                        {.homes = homes, .listed_max = 1, .rejected_max = homes.size()});
+    seat_ = node_id{verdict.node()};
+    if (!seat_) {
+      unplaceable(spec().name(), in_level(std::move(verdict), level()), level(), answer_);
+      return false;
+    }
+  } else if (!has_room_on(seat_of(vm_), needs_of(alone))) {
+    return false;
+  }
+  return std::ranges::all_of(vm_.disks(0).copies(), [&](const pb::Disk::Copy& c) {
+    return has_room_on(node_id{c.node()}, {0, 0, disk_bytes_of(alone)});
+  });
+}
+
+void undeletion::store() {
+  take_from_trash(*this, deleted_.key());
+  for (const auto& key : joined_) vms_and_nodes.remove_disk(key);
+  if (seat_) {
+    assign(*this, vm_, seat_);
+    enter(vm_, now(), pb::PHASE_STOPPED);
+  }
+  *answer_.mutable_vm() = vm_;
+  vms_and_nodes.put_vm(std::move(vm_));
+}
+
+}  // namespace
+
+void undelete_vm(const at_work& w, const pb::VmUndelete& request, pb::Answer& answer) {
+  if (const auto* deleted = find_deleted(w.tables, request.which(), answer))
+    undeletion{w, request, *deleted, answer}.run();
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,177 @@
+// See verify.hpp.
+#include "runtime/state/rules/data/verify.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "messages/domain/verification.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/settings.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+constexpr std::int64_t after_abort_ms = std::int64_t{24} * 3600 * 1000;
+
+std::uint32_t verify_every(const machine::tables& t) {
+  const auto& all = settings_of(t);
+  return all.has_verify_every_seconds() ? all.verify_every_seconds() : usual_verify_every_seconds;
+}
+
+pb::Verifying& begin_verifying(const at_work& w, pb::Vm& vm) {
+  auto& out = *vm.mutable_verifying();
+  out.Clear();
+  out.set_id(w.applied.value());
+  out.set_since_ms(w.time_ms);
+  return out;
+}
+
+/// The VM that has the disk of that name, or is called so; null: as the answer says.
+vm_ptr vm_to_verify(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto& name = request.name();
+  auto vm = w.vms_and_nodes.vm(tenant, name);
+  if (request.abort() && vm && vm->has_verifying()) return vm;  // as `task cancel` names it
+  if (auto user = w.vms_and_nodes.vm_with_disk(tenant, name)) return user;
+  if (w.vms_and_nodes.loose_disks().find(disk_key(tenant, name)) != nullptr) {
+    refuse(answer, errc::invalid_state,
+           "no VM has disk " + quote(name) + ", and copies are compared only while their VM runs",
+           "attach it to a VM that runs: see `help disk attach`");
+    return nullptr;
+  }
+  if (vm && !vm->disks().empty()) return vm;
+  refuse(answer, errc::not_found,
+         vm ? "VM " + quote(name) + " has no disk" : "there is no disk " + quote(name),
+         "see `disk list`");
+  return nullptr;
+}
+
+void refuse_to_verify(const pb::Vm& vm, pb::Answer& answer) {
+  const auto& name = vm.spec().name();
+  const auto no = [&](const std::string& why, std::string hint) {
+    refuse(answer, errc::invalid_state, "VM " + quote(name) + " " + why, std::move(hint));
+  };
+  if (vm.desired() == pb::DESIRED_DELETED) return no("is being deleted", {});
+  if (!can_be_copied(vm))
+    return no("has a disk that can only be on one node, so there is nothing to compare", {});
+  if (vm.spec().copies() <= 1 && vm.disks(0).copies_size() <= 1)
+    return no("has one copy of its disk, so there is nothing to compare",
+              "`vm set " + name + " --copies 2` gives it another one");
+  if (vm.desired() == pb::DESIRED_STOPPED)
+    return no("is stopped, and copies are compared only while their VM runs",
+              "`vm start " + name + "` first");
+  no("has no second copy of its disk yet, so there is nothing to compare",
+     "`vm show " + name + "` says where its disk is");
+}
+
+/// By its last comparison, of the node where it still runs.
+bool has_outvoted_copy(const pb::Vm& vm) {
+  return vm.verified().node() == vm.node() && is_outvoted(vm.verified()) && needs_attention(vm);
+}
+
+void verify_by_hand(const at_work& w, const pb::DiskVerify& request, pb::Answer& answer) {
+  const auto old = vm_to_verify(w, request, answer);
+  if (!old) return;
+  pb::Vm vm = *old;
+  const auto repair_from = request.repair() ? vm.node() : 0;
+  if (request.abort()) {
+    if (vm.has_verifying()) abort_verifying(w, vm);
+  } else if (!can_be_verified(vm)) {
+    return refuse_to_verify(vm, answer);
+  } else if (request.repair() && (vm.node() == 0 || vm.move_to() != 0)) {
+    return refuse(answer, errc::invalid_state,
+                  "VM " + quote(vm.spec().name()) +
+                      " is changing its node, so it is not clear which copy is to count",
+                  "`wait vm " + vm.spec().name() + "` first");
+  } else if (request.repair() && has_outvoted_copy(vm)) {
+    const auto other = std::to_string(vm.verified().copies(0).node());
+    return refuse(answer, errc::invalid_state,
+                  "VM " + quote(vm.spec().name()) +
+                      " runs on the copy that differs from all others, and a repair would "
+                      "overwrite them with it",
+                  "`vm move " + vm.spec().name() + " --to " + other + " --cold` first");
+  } else if (!vm.has_verifying() ||
+             (request.repair() && vm.verifying().repair_from() != repair_from)) {
+    auto& asked = begin_verifying(w, vm);
+    asked.set_repair_from(repair_from);
+    if (const auto& who = w.tables.who; !who.name().empty() || who.node() != 0)
+      asked.set_by(name_of(who));
+    note(vm, w.now(), make_reason(reason::TOLD_TO_VERIFY, {repair_from}));
+  }
+  *answer.mutable_disks()->add_items() = as_named(vm, std::max(0, place_of(vm, request.name())));
+  w.vms_and_nodes.put_vm(std::move(vm));
+}
+
+/// Begins one that is due, or ends one that cannot go on.
+void verify_by_schedule(const at_work& w, const pb::Command& command, applied_result& out) {
+  const auto old = w.vms_and_nodes.vm(vm_id{command.verify_due()});
+  const bool is_void = old && old->has_verifying() && !can_be_verified(*old);
+  if (!is_void && (!old || !is_due_to_verify(*old, verify_every(w.tables), w.time_ms)))
+    return refuse(*out.answer, errc::conflict, "no comparison of its copies is due");
+  pb::Vm vm = *old;
+  if (is_void)
+    vm.clear_verifying();
+  else
+    begin_verifying(w, vm).set_scheduled(true);
+  note(vm, w.now(), is_void ? reason::VERIFY_ABORTED : reason::VERIFY_DUE);
+  w.vms_and_nodes.put_vm(std::move(vm));
+  out.answer->mutable_done();
+}
+
+}  // namespace
+
+bool is_due_to_verify(const pb::Vm& vm, std::uint32_t every_seconds, std::int64_t now_ms) noexcept {
+  if (every_seconds == 0 || vm.has_verifying() || vm.phase() != pb::PHASE_RUNNING ||
+      vm.move_to() != 0 || !can_be_verified(vm))
+    return false;
+  const auto last_ms = std::max(vm.created_ms(), vm.verified().time_ms());
+  return now_ms - last_ms >= std::int64_t{every_seconds} * 1000 &&
+         (vm.verify_aborted_ms() == 0 || now_ms - vm.verify_aborted_ms() >= after_abort_ms) &&
+         std::ranges::all_of(vm.disks(0).copies(), [](const auto& c) { return is_good(c); });
+}
+
+void abort_verifying(const at_work& w, pb::Vm& vm) {
+  vm.clear_verifying();
+  vm.set_verify_aborted_ms(w.time_ms);
+  note(vm, w.now(), reason::VERIFY_ABORTED);
+}
+
+void note_verified(const at_work& w, pb::Vm& vm) {
+  const pb::Verified found = vm.verified();
+  auto equal = make_reason(reason::COPIES_EQUAL, {found.node()});
+  if (found.unreadable() != 0)
+    note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {found.node(), found.unreadable()}));
+  for (const auto& c : found.copies()) {
+    if (c.earlier_ms() != 0) continue;  // that has been said
+    const std::uint64_t repaired = c.repaired() ? 1 : 0;
+    if (!is_flawed(c)) equal.add_n(c.node());
+    if (c.unreadable() != 0)
+      note(vm, w.now(), make_reason(reason::COPY_UNREADABLE, {c.node(), c.unreadable(), repaired}));
+    if (c.differing() != 0)
+      note(vm, w.now(),
+           make_reason(reason::COPY_DIFFERS,
+                       {c.node(), found.node(), c.differing(), c.more() ? 1U : 0U, repaired}));
+  }
+  if (equal.n_size() > 1 && found.unreadable() == 0) note(vm, w.now(), std::move(equal));
+}
+
+std::uint32_t machine::verify_every_seconds() const { return verify_every(*t_); }
+
+const noun& verify_noun() {
+  using c = pb::Command;
+  static const noun all{
+      .commands = {{c::kDiskVerifyFieldNumber, verify_level, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::disk_verify, verify_by_hand>},
+                   {c::kVerifyDueFieldNumber, verify_level, proposer::node, room::not_needed,
+                    needs::a_node, verify_by_schedule}}};
+  return all;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,334 @@
+// See devices.hpp.
+#include "runtime/state/rules/vm/devices.hpp"
+
+#include <algorithm>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_devices.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/vm_set.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+tl::unexpected<error> wrong_devices(std::string message, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+/// "`vm stop web`"
+std::string typed_about(const pb::VmSpec& vm, std::string_view verb, std::string_view flag = {}) {
+  return "`vm " + std::string{verb} + " " + vm.name() +
+         (vm.tenant() == default_tenant ? "" : " --tenant " + vm.tenant()) +
+         (flag.empty() ? "" : " " + std::string{flag}) + "`";
+}
+
+/// Null: there is none that who asks may see.
+const pb::Image* image_called(const at_work& w, const std::string& name) {
+  const auto* image = std::get<image_table>(w.tables.all).find(name);
+  return image != nullptr && sees(w.tables.of_asker, *image) ? image : nullptr;
+}
+
+/// Why the node cannot give the VM that device; nothing: it can. `holder`: null, or the VM as it is
+/// counted.
+reason against_device(const inventory& in, const node_usage& n, const std::string& device,
+                      const pb::Vm* holder) {
+  const auto& has = n.facts->devices();
+  if (std::ranges::find(has, device, &pb::HostDevice::name) == has.end())
+    return make_reason(reason::LACKS_DEVICE, {}, {device});
+  const bool is_its_own = holder != nullptr && seat_of(*holder) == n.id &&
+                          std::ranges::count(holder->spec().devices(), device) != 0;
+  const bool is_free = in.group_count(device_name(device), n.id) <= (is_its_own ? 1U : 0U);
+  return is_free ? reason{} : make_reason(reason::DEVICE_TAKEN, {}, {device});
+}
+
+reason against_devices(const inventory& in, const node_usage& n, const pb::VmSpec& spec,
+                       const pb::Vm* holder) {
+  for (const auto& device : spec.devices())
+    if (auto why = against_device(in, n, device, holder); why.code() != reason::NOTHING) return why;
+  return {};
+}
+
+/// Of `homes`, or of all nodes where it is empty.
+template <class Homes>
+bool some_node_has_devices(const inventory& in, const Homes& homes, const pb::VmSpec& spec,
+                           const pb::Vm* holder) {
+  bool found = false;
+  in.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+    found = !n.facts->removed() &&
+            (homes.empty() || std::ranges::count(homes, n.id.value()) != 0) &&
+            against_devices(in, n, spec, holder).code() == reason::NOTHING;
+    return !found;
+  });
+  return found;
+}
+
+/// Of a VM at rest that gets other devices.
+bool follow_devices(const at_work& w, const pb::Vm& old, pb::Vm& next, pb::Answer& answer) {
+  const auto& in = w.vms_and_nodes.inventory();
+  const auto* node = in.find(node_id{old.node()});
+  const auto why = node == nullptr ? reason{} : against_devices(in, *node, next.spec(), &old);
+  if (next.spec().devices().empty() || (node != nullptr && why.code() == reason::NOTHING))
+    return true;
+  const auto homes = homes_of(next, in);
+  if (!some_node_has_devices(in, homes, next.spec(), &old)) {
+    refuse(answer, errc::unplaceable,
+           std::string{"no node"} + (homes.empty() ? "" : " with a copy of its disk") +
+               " has the devices for VM " + quote(old.spec().name()) + " free",
+           homes.empty() ? "`node show NODE` lists those of a node"
+                         : "`node show NODE` lists those of a node; move the VM there first");
+    return false;
+  }
+  if (node != nullptr)
+    leave_outgrown_node(w, next, because(make_reason(reason::MAY_NOT_STAY, {old.node()}), why));
+  return true;
+}
+
+/// UEFI where the CD has both: what is installed from it then has that, too.
+bool decide_cd_boot(const at_work& w, pb::VmSpec& spec, pb::Answer& answer) {
+  spec.clear_boots_from_cd();
+  if (spec.boots_own_disk()) return true;
+  const pb::Image* unfit = nullptr;
+  for (const auto& name : spec.cdroms()) {
+    const auto* image = image_called(w, name);
+    if (image == nullptr || !(image->cd().bios() || image->cd().uefi())) continue;
+    if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image->cd().uefi())
+      spec.set_firmware(pb::FIRMWARE_UEFI);
+    if (is_uefi(spec) ? image->cd().uefi() : image->cd().bios()) {
+      spec.set_boots_from_cd(true);
+      spec.set_boots_own_disk(true);
+      return true;
+    }
+    unfit = image;
+  }
+  if (unfit == nullptr) return true;
+  refuse(
+      answer, errc::unsupported,
+      "image " + quote(unfit->name()) + " starts only with " + (is_uefi(spec) ? "a BIOS" : "UEFI"),
+      is_uefi(spec) ? "give --firmware bios" : "give --firmware uefi");
+  return false;
+}
+
+/// A VM that has booted its node's Linux and is told to boot a CD has a system of its own from then
+/// on: what it installs starts, too, once the CD is gone.
+void follow_cd_boot(const at_work& w, pb::VmSpec& spec) {
+  if (spec.boots_own_disk() || !may_boot_cd(spec)) return;
+  for (const auto& name : spec.cdroms())
+    if (const auto* image = image_called(w, name);
+        image != nullptr && (is_uefi(spec) ? image->cd().uefi() : image->cd().bios())) {
+      spec.set_boots_from_cd(true);
+      spec.set_boots_own_disk(true);
+    }
+}
+
+void leave_out_lost_devices(const at_work& w, pb::VmSpec& spec) {
+  for (auto& name : *spec.mutable_cdroms())
+    if (const auto* image = image_called(w, name); image == nullptr || !image->has_cd())
+      name.clear();
+  if (!spec.devices().empty() &&
+      !some_node_has_devices(w.vms_and_nodes.inventory(), std::set<std::uint64_t>{}, spec, nullptr))
+    spec.clear_devices();
+}
+
+/// Finds the files for the drives of its spec. False: the answer says what is no CD.
+bool load_drives(const at_work& w, pb::Vm& vm, pb::Answer& answer) {
+  google::protobuf::RepeatedPtrField<pb::Medium> had;
+  had.Swap(vm.mutable_media());
+  for (const auto& name : vm.spec().cdroms()) {
+    if (name.empty() || std::ranges::count(vm.media(), name, &pb::Medium::image) != 0) continue;
+    // Who changes something else need not see what an admin has put in.
+    if (const auto kept = std::ranges::find(had, name, &pb::Medium::image); kept != had.end()) {
+      *vm.add_media() = *kept;
+      continue;
+    }
+    const auto* image = image_called(w, name);
+    if (image == nullptr) {
+      refuse(answer, errc::not_found, "there is no image " + quote(name), "see `image list`");
+      return false;
+    }
+    if (!image->has_cd()) {
+      refuse(answer, errc::invalid_argument, "image " + quote(name) + " is a disk, not a CD",
+             "a drive takes images of the format iso: see `image list`");
+      return false;
+    }
+    auto& medium = *vm.add_media();
+    medium.set_image(name);
+    medium.set_hash(image->files(0).hash());
+  }
+  return true;
+}
+
+}  // namespace
+
+tl::expected<void, error> check_limits(const pb::IoLimits& io) {
+  if (io.iops() > device_limits::iops)
+    return wrong_devices("--iops is " + std::to_string(io.iops()) + ", at most " +
+                         std::to_string(device_limits::iops));
+  if (io.bandwidth() == 0 || (io.bandwidth() >= device_limits::bandwidth_min &&
+                              io.bandwidth() <= device_limits::bandwidth_max))
+    return {};
+  return wrong_devices("--bandwidth is " + size_text(io.bandwidth()) + ", must be " +
+                           size_text(device_limits::bandwidth_min) + " to " +
+                           size_text(device_limits::bandwidth_max),
+                       "it is bytes a second, such as 100M; 0 lifts the limit");
+}
+
+bool has_devices(const pb::VmSpec& spec) {
+  return !spec.cdroms().empty() || spec.watchdog() || !spec.devices().empty() ||
+         spec.returns_memory() || spec.cdrom_first() || is_limited(spec.io());
+}
+
+tl::expected<void, error> check_devices(const pb::VmSpec& spec) {
+  if (spec.backend() == pb::BACKEND_PROCESS && has_devices(spec))
+    return wrong_devices("a process has no drives, disks or other devices",
+                         "these flags are for the qemu backend");
+  if (spec.cdroms_size() > device_limits::drives)
+    return wrong_devices("a VM has " + std::to_string(device_limits::drives) +
+                         " CD drives at most");
+  if (spec.devices_size() > device_limits::of_host)
+    return wrong_devices("a VM has " + std::to_string(device_limits::of_host) +
+                         " devices of its host at most");
+  std::set<std::string_view> named;
+  for (const auto& device : spec.devices()) {
+    if (!is_dns_label(device)) return wrong_devices("device " + quote(device) + name_rule);
+    if (!named.insert(device).second)
+      return wrong_devices("device " + quote(device) + " is given twice");
+  }
+  if (!spec.devices().empty() && spec.on_host_stop() == pb::HOST_STOP_SUSPEND)
+    return wrong_devices("a VM with a device of its host cannot be suspended",
+                         "give --on-host-stop move, or shutdown");
+  return check_limits(spec.io());
+}
+
+// ---------------------------------------------------------------- a VM comes
+
+bool give_devices(const at_work& w, const pb::Image& image, pb::Vm& vm, pb::Answer& answer) {
+  if (w.level() < devices_level) return true;
+  if (image.passing()) leave_out_lost_devices(w, *vm.mutable_spec());
+  return load_drives(w, vm, answer) &&
+         (image.passing() || decide_cd_boot(w, *vm.mutable_spec(), answer));
+}
+
+bool eject_deleted(const at_work& w, pb::Vm& vm) {
+  auto& media = *vm.mutable_media();
+  const int had = media.size();
+  for (int i = had; i-- > 0;) {
+    const std::string name = media[i].image();
+    const auto* image = std::get<image_table>(w.tables.all).find(name);
+    if (image != nullptr && image->files(0).hash() == media[i].hash()) continue;
+    std::ranges::replace(*vm.mutable_spec()->mutable_cdroms(), name, std::string{});
+    if (vm.next().has_devices())
+      std::ranges::replace(*vm.mutable_next()->mutable_devices()->mutable_cdroms(), name,
+                           std::string{});
+    media.DeleteSubrange(i, 1);
+  }
+  return media.size() != had;
+}
+
+bool is_in_no_drive(const at_work& w, const pb::Image& image, pb::Answer& answer) {
+  const auto& users = w.vms_and_nodes.by<image_index>().in_drive(image.name());
+  if (users.empty()) return true;
+  const auto user = w.vms_and_nodes.vm(*users.begin());
+  const auto in_use = "image " + quote(image.name()) + " is in use: ";
+  const auto more = users.size() == 1 ? "" : " and " + std::to_string(users.size() - 1) + " more";
+  if (w.tables.of_asker.sees(user->spec().tenant()))
+    refuse(answer, errc::invalid_state,
+           in_use + "it is in a drive of VM " + quote(user->spec().name()) + more,
+           typed_about(user->spec(), "set", "--eject") + " takes it out");
+  else
+    refuse(answer, errc::invalid_state, in_use + "it is in a drive of another tenant's VM");
+  return false;
+}
+
+// ---------------------------------------------------------------- vm set, disk set
+
+void change_limits(pb::IoLimits& to, const pb::IoLimits& given) {
+  to.MergeFrom(given);
+  if (to.iops() == 0) to.clear_iops();
+  if (to.bandwidth() == 0) to.clear_bandwidth();
+}
+
+void change_devices(pb::VmSpec& to, const pb::VmSet& request) {
+  using s = pb::VmSpec;
+  const auto& from = request.spec();
+  const auto anew = [&](int field) {
+    return std::ranges::count(request.fields(), static_cast<std::uint32_t>(field)) != 0;
+  };
+  if (!request.without().cdroms().empty())  // whatever is in them
+    for (auto& name : *to.mutable_cdroms()) name.clear();
+  if (anew(s::kCdromsFieldNumber)) *to.mutable_cdroms() = from.cdroms();
+  if (anew(s::kDevicesFieldNumber)) *to.mutable_devices() = from.devices();
+  if (anew(s::kWatchdogFieldNumber)) to.set_watchdog(from.watchdog());
+  if (anew(s::kCdromFirstFieldNumber)) to.set_cdrom_first(from.cdrom_first());
+  if (anew(s::kReturnsMemoryFieldNumber)) to.set_returns_memory(from.returns_memory());
+  if (from.has_io() && (to.has_io() || is_limited(from.io())))
+    change_limits(*to.mutable_io(), from.io());
+}
+
+bool take_devices(const at_work& w, const pb::Vm& old, const pb::VmSpec& before, bool is_at_rest,
+                  pb::Vm& next, pb::Answer& answer) {
+  const auto no = [&](const std::string& why, std::string hint) {
+    refuse(answer, errc::invalid_state, "VM " + quote(before.name()) + " " + why, std::move(hint));
+    return false;
+  };
+  // A guest that goes on from its memory would not notice another CD.
+  if (!std::ranges::equal(before.cdroms(), next.spec().cdroms())) {
+    if (old.has_suspension())
+      return no("is suspended, and keeps its CDs until it runs",
+                typed_about(before, "resume") + " first");
+    if (old.move_to() != 0 && old.moving().live())
+      return no("is moving, and keeps its CDs until it has arrived", "try again then");
+  }
+  if (!load_drives(w, next, answer)) return false;
+  follow_cd_boot(w, *next.mutable_spec());
+  if (std::ranges::equal(before.devices(), next.spec().devices())) return true;
+  if (!is_at_rest)
+    return no("is up: it gets devices of its host, and gives them back, while it is stopped",
+              typed_about(before, "stop") + " first");
+  return follow_devices(w, old, next, answer);
+}
+
+void let_devices_wait(const pb::VmSpec& has, pb::VmSpec& gets, pb::VmNext& later) {
+  if (has.cdroms_size() == gets.cdroms_size() && has.watchdog() == gets.watchdog() &&
+      has.cdrom_first() == gets.cdrom_first() && has.returns_memory() == gets.returns_memory())
+    return;
+  auto& then = *later.mutable_devices();
+  *then.mutable_cdroms() = gets.cdroms();
+  then.set_watchdog(gets.watchdog());
+  then.set_cdrom_first(gets.cdrom_first());
+  then.set_returns_memory(gets.returns_memory());
+  while (gets.cdroms_size() > has.cdroms_size()) gets.mutable_cdroms()->RemoveLast();
+  while (gets.cdroms_size() < has.cdroms_size()) gets.add_cdroms();
+  gets.set_watchdog(has.watchdog());
+  gets.set_cdrom_first(has.cdrom_first());
+  gets.set_returns_memory(has.returns_memory());
+}
+
+// ---------------------------------------------------------------- reports
+
+bool hear_of_devices(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& said) {
+  if (w.level() < devices_level) return false;
+  const bool has_fired = said.watchdog_ms() != 0 && said.watchdog_ms() != vm.watchdog_ms();
+  auto why = bounded(said.devices_reason(), limits::reason_max_bytes);
+  if (!has_fired && why == vm.devices_reason()) return false;
+  pb::Vm next = vm;
+  next.set_devices_reason(std::move(why));
+  if (has_fired) {
+    next.set_watchdog_ms(said.watchdog_ms());
+    note_seen(next, w.now(), make_reason(reason::WATCHDOG_FIRED));
+  }
+  w.vms_and_nodes.put_vm(std::move(next));
+  return true;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,205 @@
+// See firmware.hpp.
+#include "runtime/state/rules/vm/firmware.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/limits.hpp"
+#include "runtime/state/core/history.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// With less OVMF stops before it has printed anything.
+constexpr std::uint64_t uefi_memory_min_bytes = 128 * limits::MiB;
+
+bool no(pb::Answer& answer, errc code, std::string why, std::string hint = {}) {
+  refuse(answer, code, std::move(why), std::move(hint));
+  return false;
+}
+
+std::string image_label(const pb::Image& image) {
+  return (image.has_source() ? "snapshot " : "image ") + quote(image.name());
+}
+
+/// The system on it starts only with the other kind of firmware. A snapshot is no worse than the
+/// VM that it was taken of.
+bool is_for_other_firmware(const pb::Image& image, const pb::VmSpec& spec) {
+  if (!spec.boots_own_disk() || !spec.qemu().kernel().empty() || spec.cdrom_first()) return false;
+  pb::VmSpec had;
+  had.set_firmware(image.source().firmware());
+  if (image.has_source() && is_uefi(had) == is_uefi(spec)) return false;
+  return image.firmware() == (is_uefi(spec) ? pb::FIRMWARE_BIOS : pb::FIRMWARE_UEFI);
+}
+
+std::string needs_text(const pb::Image& image) {
+  return image_label(image) + (image.firmware() == pb::FIRMWARE_UEFI
+                                   ? " starts only with UEFI"
+                                   : " starts only with a BIOS: it has no EFI partition");
+}
+
+/// Its firmware reads all of that when it starts, and never again.
+bool can_change_now(const at_work& w, const pb::Vm& old, const pb::Vm& next, pb::Answer& answer) {
+  const auto who = "VM " + quote(old.spec().name());
+  if (old.backend() == pb::BACKEND_PROCESS)
+    return no(answer, errc::invalid_state, who + " is a process, which has no firmware");
+  if (!has_no_saved_memory(old, answer)) return false;
+  if (!rests(old))
+    return no(answer, errc::invalid_state,
+              who + " is " + std::string{phase_name(old.phase())} +
+                  ": its firmware changes only while it is stopped",
+              "`vm stop " + old.spec().name() + "` first");
+  if (is_unsure_of_copies(old))
+    return no(answer, errc::invalid_state,
+              "the newest copy of the disks of " + who + " is not known until the VM starts",
+              "`vm start " + old.spec().name() + "` first");
+  if (firmware_disk_of(old) == nullptr && old.disks_size() >= vm_disks_max)
+    return no(answer, errc::invalid_state,
+              who + " has " + std::to_string(vm_disks_max) +
+                  " disks, the most, and its firmware needs one",
+              "see `help disk detach`");
+  const auto node = w.vms_and_nodes.node(node_id{old.node()});
+  if (!node || has_firmware(*node, next.spec())) return true;
+  const bool is_secure = next.spec().firmware() == pb::FIRMWARE_SECURE;
+  return no(answer, errc::unplaceable,
+            "node " + std::to_string(node->id()) + " " +
+                words::say(make_reason(reason::LACKS_FIRMWARE, {is_secure ? 1U : 0U})),
+            "install the package ovmf there, and restart Blixard");
+}
+
+/// It stays on its node, and is not placed anew when it starts.
+bool can_get_tpm(const at_work& w, const pb::Vm& vm, pb::Answer& answer) {
+  const auto node = w.vms_and_nodes.node(node_id{vm.node()});
+  if (!node || node->qemu().swtpm()) return true;
+  return no(
+      answer, errc::unplaceable,
+      "node " + std::to_string(node->id()) + " " + words::say(make_reason(reason::LACKS_SWTPM)),
+      "install the package swtpm there, and restart Blixard");
+}
+
+}  // namespace
+
+bool wants_firmware_disk(const pb::VmSpec& spec) noexcept { return is_uefi(spec) || spec.tpm(); }
+
+bool has_any_disk(const pb::Vm& vm) noexcept {
+  return has_disk(vm.spec()) || firmware_disk_of(vm) != nullptr;
+}
+
+bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {
+  if (spec.firmware() == pb::FIRMWARE_SECURE) return node.qemu().secure_boot();
+  return !is_uefi(spec) || node.qemu().uefi();
+}
+
+tl::expected<void, error> check_firmware(const pb::VmSpec& spec) {
+  const auto invalid = [](std::string why, std::string hint) {
+    return tl::unexpected(make_error(errc::invalid_argument, std::move(why), std::move(hint)));
+  };
+  if (spec.firmware() == pb::FIRMWARE_UNKNOWN) return {};
+  if (spec.firmware() != pb::FIRMWARE_BIOS && !is_uefi(spec))
+    return invalid("unknown firmware", "bios, uefi or secure");
+  if (spec.backend() == pb::BACKEND_PROCESS)
+    return invalid("a process has no firmware", "leave --firmware out");
+  if (is_uefi(spec) && spec.memory_bytes() < uefi_memory_min_bytes)
+    return invalid("memory is " + size_text(spec.memory_bytes()) + ", and UEFI needs " +
+                       size_text(uefi_memory_min_bytes),
+                   "give --memory 128M or more");
+  return {};
+}
+
+bool decide_firmware(const at_work& w, pb::VmSpec& spec, const pb::Image& image,
+                     pb::Answer& answer) {
+  if (w.level() < firmware_level) return true;
+  if (!spec.image().empty() && !image.passing()) {  // that of a backup does as it did
+    const bool needs_uefi = image.firmware() == pb::FIRMWARE_UEFI;
+    if (spec.firmware() == pb::FIRMWARE_UNKNOWN && image.has_source())
+      spec.set_firmware(image.source().firmware());
+    else if (spec.firmware() == pb::FIRMWARE_UNKNOWN && needs_uefi && spec.qemu().kernel().empty())
+      spec.set_firmware(pb::FIRMWARE_UEFI);
+    // UEFI looks into more partitions than we do, and says so where it finds nothing.
+    if (is_uefi(spec) && (needs_uefi || !image.has_source())) spec.set_boots_own_disk(true);
+    if (is_for_other_firmware(image, spec))
+      return no(answer, errc::unsupported, needs_text(image),
+                needs_uefi ? "give --firmware uefi" : "give --firmware bios");
+  }
+  const auto its = std::ranges::find(image.files(), firmware_disk_name, &pb::ImageFile::disk);
+  if (its != image.files().end() && its->disk_bytes() > firmware_disk_bytes)
+    return no(answer, errc::invalid_argument,
+              "the firmware disk of " + image_label(image) + " is larger than " +
+                  size_text(firmware_disk_bytes));
+  if (its == image.files().end() && wants_firmware_disk(spec) && image.files_size() >= vm_disks_max)
+    return no(answer, errc::invalid_argument,
+              image_label(image) + " has " + std::to_string(vm_disks_max) +
+                  " disks, the most, and the VM's firmware needs one");
+  return true;
+}
+
+bool may_go_back_to(const at_work& w, const pb::Vm& vm, const pb::Image& image,
+                    pb::Answer& answer) {
+  if (w.level() < firmware_level || !is_for_other_firmware(image, vm.spec())) return true;
+  const auto& name = vm.spec().name();
+  return no(answer, errc::unsupported, needs_text(image),
+            is_uefi(vm.spec()) ? "`vm set " + name + " --firmware bios` first"
+                               : "`vm set " + name + " --firmware uefi` first");
+}
+
+void give_firmware_disk(const at_work& w, pb::Vm& vm) {
+  if (w.level() < firmware_level || !wants_firmware_disk(vm.spec()) ||
+      firmware_disk_of(vm) != nullptr)
+    return;
+  pb::Disk disk;
+  disk.set_name(std::string{firmware_disk_name});
+  disk.set_bytes(firmware_disk_bytes);
+  disk.set_id(made_disk_id(w.applied, w.time_ms, firmware_disk_name));
+  // All disks of a VM have their copies on the same nodes; this one is empty on all of them.
+  if (!vm.disks().empty()) *disk.mutable_copies() = vm.disks(0).copies();
+  for (auto& copy : *disk.mutable_copies()) copy.clear_stamp();
+  *vm.add_disks() = std::move(disk);
+}
+
+bool change_firmware(const at_work& w, const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
+                     pb::Answer& answer) {
+  if (w.level() < firmware_level) return true;
+  const auto& spec = next.spec();
+  if (request.renew_keys() && spec.firmware() != pb::FIRMWARE_SECURE)
+    return no(answer, errc::invalid_state,
+              "VM " + quote(spec.name()) + " has no secure boot, and so no keys",
+              "`vm set " + spec.name() + " --firmware secure` gives it both");
+  if (request.reset_variables() && !is_uefi(spec))
+    return no(answer, errc::invalid_state,
+              "VM " + quote(spec.name()) + " has a BIOS, and so no UEFI variables");
+  if (spec.tpm() && !old.spec().tpm() && !can_get_tpm(w, old, answer)) return false;
+  const bool gets_disk = wants_firmware_disk(spec) && firmware_disk_of(old) == nullptr;
+  if (!request.renew_keys() && !request.reset_variables() && !gets_disk &&
+      firmware_name(spec) == firmware_name(old.spec()))
+    return true;
+  if (!can_change_now(w, old, next, answer)) return false;
+  give_firmware_disk(w, next);
+  next.set_generation(old.generation() + 1);
+  next.set_copies_generation(old.copies_generation() + 1);
+  if (is_uefi(spec) && can_be_copied(next) && next.disks(0).copies_size() > 1) {
+    next.set_disks_open(true);
+    next.clear_disks_opener();
+  }
+  if (request.renew_keys()) {
+    next.set_keys_index(w.applied.value());
+    note(next, w.now(), reason::RENEWS_KEYS);
+  }
+  if (request.reset_variables()) {
+    next.set_variables_index(w.applied.value());
+    note(next, w.now(), reason::RESETS_VARIABLES);
+  }
+  return true;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,269 @@
+// What a VM's spec must look like, and its defaults; see placement.hpp.
+#include <algorithm>
+#include <cctype>
+#include <set>
+#include <string_view>
+
+#include "messages/domain/health_defaults.hpp"
+#include "messages/limits.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/health.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/start_after.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/vm/tpm_and_windows.hpp"
+
+namespace blixard::state {
+namespace {
+
+tl::unexpected<error> invalid(std::string message, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+using checked = tl::expected<void, error>;
+
+checked check_sizes(const pb::VmSpec& s) {
+  if (s.vcpus() > spec_limits::vcpus)
+    return invalid("vcpus is " + std::to_string(s.vcpus()) + ", at most " +
+                   std::to_string(spec_limits::vcpus));
+  if (s.memory_bytes() < spec_limits::memory_min || s.memory_bytes() > spec_limits::memory_max)
+    return invalid("memory is " + size_text(s.memory_bytes()) + ", must be " +
+                   size_text(spec_limits::memory_min) + " to " +
+                   size_text(spec_limits::memory_max));
+  if (s.disk_bytes() > spec_limits::disk_max)
+    return invalid("disk is " + size_text(s.disk_bytes()) + ", at most " +
+                   size_text(spec_limits::disk_max));
+  if (s.priority() > spec_limits::priority)
+    return invalid("priority is " + std::to_string(s.priority()) + ", must be 0 to 1000");
+  return {};
+}
+
+checked check_spec_labels(const pb::VmSpec& s) {
+  if (s.labels_size() > spec_limits::labels) return invalid("too many labels, at most 64");
+  for (const auto& l : s.labels())
+    if (l.key().empty() || l.key().size() + l.value().size() > spec_limits::label_bytes)
+      return invalid("label " + quote(l.key()) + " is empty or longer than 1 KiB");
+  return {};
+}
+
+checked check_backend(const pb::VmSpec& s) {
+  if (!pb::Backend_IsValid(s.backend())) return invalid("unknown backend");
+  if (s.backend() == pb::BACKEND_PROCESS && s.process().argv().empty())
+    return invalid("the process backend needs a command", "give --command \"...\"");
+  if (s.ports_size() > spec_limits::ports) return invalid("too many ports, at most 64");
+  std::set<std::uint32_t> ports;
+  for (const auto& p : s.ports()) {
+    if (p.host() == 0 || p.host() > 65535 || p.guest() == 0 || p.guest() > 65535)
+      return invalid("ports are 1 to 65535");
+    if (!ports.insert(p.host()).second)
+      return invalid("port " + std::to_string(p.host()) + " of the host is forwarded twice");
+  }
+  return {};
+}
+
+checked check_placement(const pb::Placement& p) {
+  if (!pb::Strategy_IsValid(p.strategy())) return invalid("unknown placement strategy");
+  if (p.strategy() == pb::STRATEGY_MANUAL && p.node() == 0)
+    return invalid("the manual strategy needs a node", "give --node N");
+  if (p.constraints_size() > spec_limits::labels)
+    return invalid("too many constraints, at most 64");
+  for (const auto& c : p.constraints())
+    if (c.key().empty()) return invalid("a placement constraint has no label key");
+  if (!p.anti_affinity_group().empty() && !is_dns_label(p.anti_affinity_group()))
+    return invalid("anti-affinity group " + quote(p.anti_affinity_group()) + name_rule);
+  return {};
+}
+
+// ---------------------------------------------------------------- from level 1 on
+
+bool has_nul(std::string_view s) noexcept { return s.find('\0') != std::string_view::npos; }
+
+checked check_path(const char* what, const std::string& path) {
+  if (path.empty() || (path.front() == '/' && !has_nul(path))) return {};
+  return invalid(std::string{what} + " " + quote(path) + " is not an absolute path",
+                 "give the whole path that it has on the nodes, beginning with '/'");
+}
+
+checked check_images(const pb::QemuImage& q) {
+  if (q.backing_images_size() > spec_limits::backing_images)
+    return invalid("too many backing images, at most 16");
+  for (const auto& backing : q.backing_images())
+    if (auto ok = check_path("backing image", backing); !ok) return ok;
+  if (has_nul(q.append())) return invalid("the kernel's arguments have a zero byte");
+  return check_path("kernel", q.kernel())
+      .and_then([&] { return check_path("initrd", q.initrd()); })
+      .and_then([&] { return check_path("disk image", q.disk_image()); });
+}
+
+checked check_host_stop(const pb::VmSpec& s) {
+  if (!pb::OnHostStop_IsValid(s.on_host_stop())) return invalid("unknown --on-host-stop");
+  if (s.on_host_stop() == pb::HOST_STOP_SUSPEND && s.backend() == pb::BACKEND_PROCESS)
+    return invalid("the memory of a process cannot be saved",
+                   "--on-host-stop suspend is for the qemu backend");
+  return {};
+}
+
+/// What execve would refuse, or cut, on every node.
+checked check_command(const pb::ProcessImage& p) {
+  std::size_t all = 0;
+  const auto check = [&](const char* what, std::string_view text, std::size_t bytes) -> checked {
+    all += bytes + 1 + sizeof(char*);
+    if (has_nul(text)) return invalid(std::string{what} + " " + quote(text) + " has a zero byte");
+    if (bytes <= spec_limits::argument_bytes) return {};
+    return tl::unexpected(make_error(errc::too_large,
+                                     std::string{what} + " " + quote(text) + " has " +
+                                         std::to_string(bytes) + " bytes, and Linux allows 131071",
+                                     "put it into a file"));
+  };
+  for (const auto& word : p.argv())
+    if (auto ok = check("argument", word, word.size()); !ok) return ok;
+  for (const auto& v : p.env()) {
+    if (v.key().empty() || v.key().find('=') != std::string::npos)
+      return invalid("an environment variable cannot be named " + quote(v.key()));
+    const auto bytes = v.key().size() + 1 + v.value().size();
+    auto ok = check("variable", v.key(), bytes).and_then([&] {
+      return has_nul(v.value()) ? invalid("variable " + quote(v.key()) + " has a zero byte")
+                                : checked{};
+    });
+    if (!ok) return ok;
+  }
+  if (all <= spec_limits::arguments_bytes) return {};
+  return tl::unexpected(make_error(errc::too_large,
+                                   "the command and its environment take " + std::to_string(all) +
+                                       " bytes, at most " +
+                                       std::to_string(spec_limits::arguments_bytes),
+                                   "put long lists into a file"));
+}
+
+checked check_times(const pb::VmSpec& s) {
+  constexpr auto most = decltype(limits::vm_stop_timeout){limits::vm_stop_timeout_max}.count();
+  if (s.stop_timeout_seconds() > most)
+    return invalid("the stop timeout is " + std::to_string(s.stop_timeout_seconds()) +
+                   " s, at most " + std::to_string(most));
+  if (!pb::RestartWhen_IsValid(s.restart().when()))
+    return invalid("unknown restart policy", "always, on-failure or never");
+  return {};
+}
+
+/// A process writes into its folder, and an image is the user's own file: both are on one node.
+bool spec_allows_copies(const pb::VmSpec& s) noexcept {
+  return s.backend() != pb::BACKEND_PROCESS && s.qemu().disk_image().empty();
+}
+
+checked check_copies(const pb::VmSpec& s, std::uint32_t level) {
+  constexpr std::uint32_t lag_max = 300;
+  if (s.copy_lag_seconds() > lag_max)
+    return invalid("copies may be " + std::to_string(s.copy_lag_seconds()) + " s behind, at most " +
+                   std::to_string(lag_max));
+  if (s.copy_lag_seconds() != 0 && s.copies() <= 1)
+    return invalid("there is no other copy that could be behind", "leave --copy-lag out");
+  if (s.copies() <= 1) return {};
+  if (s.copies() > copies_max)
+    return invalid("copies is " + std::to_string(s.copies()) + ", at most " +
+                   std::to_string(copies_max));
+  if (s.disk_bytes() == 0 && s.image().empty() &&
+      !(level >= firmware_level && wants_firmware_disk(s)))
+    return invalid("there is no disk to be copied", "give --disk SIZE, or leave --copies out");
+  if (spec_allows_copies(s)) return {};
+  return invalid(s.backend() == pb::BACKEND_PROCESS
+                     ? "what a process writes is on its node alone"
+                     : "a disk image of your own is on its node alone",
+                 "leave --copies out");
+}
+
+checked check_order_and_spread(const pb::VmSpec& s) {
+  const auto& p = s.placement();
+  if (!p.spread().empty() && p.anti_affinity_group().empty())
+    return invalid("only the VMs of a group can be spread", "give --anti-affinity GROUP, too");
+  if (p.spread().size() > spec_limits::label_bytes)
+    return invalid("the label to spread by is longer than 1 KiB");
+  if (s.after_size() > after_max_names)
+    return invalid("a VM starts after " + std::to_string(after_max_names) + " others at most");
+  for (const auto& name : s.after())
+    if (!is_dns_label(name))
+      return invalid("the VM to start after, " + quote(name) + "," + name_rule);
+  return {};
+}
+
+checked check_cpu(const pb::VmSpec& s) {
+  if (s.cpu().empty()) return {};
+  if (s.backend() == pb::BACKEND_PROCESS)
+    return invalid("a process has the CPU of its host", "leave --cpu out");
+  const auto is_plain = [](unsigned char c) { return std::isalnum(c) != 0 || c == '-'; };
+  if (s.cpu().size() <= limits::name_max_bytes && std::ranges::all_of(s.cpu(), is_plain)) return {};
+  return invalid(quote(s.cpu()) + " is no CPU model", "`node show NODE` lists those of a node");
+}
+
+checked check_newer_rules(const pb::VmSpec& s, std::uint32_t level) {
+  if (level == 0) return {};
+  return check_images(s.qemu())
+      .and_then([&] { return check_command(s.process()); })
+      .and_then([&] { return check_times(s); })
+      .and_then([&] { return check_copies(s, level); })
+      .and_then([&] { return level < firmware_level ? checked{} : check_firmware(s); })
+      .and_then([&] { return level < devices_level ? checked{} : check_devices(s); })
+      .and_then([&] { return level < start_order_level ? checked{} : check_order_and_spread(s); })
+      .and_then([&] { return level < health_level ? checked{} : check_health(s); })
+      .and_then([&] { return level < machines_level ? checked{} : check_cpu(s); })
+      .and_then([&] { return level < tpm_level ? checked{} : check_tpm_and_windows(s); })
+      .and_then([&] { return level < suspension_level ? checked{} : check_host_stop(s); })
+      .and_then([&] { return level < jobs_level ? checked{} : check_job(s); })
+      .and_then([&] { return check_first_boot(s); });
+}
+
+}  // namespace
+
+std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept {
+  return spec_allows_copies(spec) ? 2 : 1;
+}
+
+void fill_defaults(pb::VmSpec& s, std::uint32_t level) {
+  s.set_tenant(std::string{tenant_or_default(s.tenant())});
+  if (s.vcpus() == 0) s.set_vcpus(1);
+  if (s.memory_bytes() == 0) s.set_memory_bytes(256 * limits::MiB);
+  if (!s.has_priority()) s.set_priority(500);
+  auto& restart = *s.mutable_restart();
+  if (!restart.has_max_restarts()) restart.set_max_restarts(3);
+  if (restart.backoff_seconds() == 0) restart.set_backoff_seconds(5);
+  if (restart.backoff_max_seconds() == 0) restart.set_backoff_max_seconds(300);
+  if (level >= tpm_level) fill_tpm_and_windows(s);
+  if (level != 0 && s.stop_timeout_seconds() == 0)
+    s.set_stop_timeout_seconds(static_cast<std::uint32_t>(limits::vm_stop_timeout.count()));
+  if (level >= health_level && s.has_health()) fill_health_defaults(*s.mutable_health());
+  // A command can only be meant for the process backend, a kernel or disk only for QEMU.
+  if (s.backend() == pb::BACKEND_AUTO) {
+    if (!s.qemu().kernel().empty() || !s.qemu().disk_image().empty() ||
+        (level != 0 && !s.image().empty()))
+      s.set_backend(pb::BACKEND_QEMU);
+    else if (!s.process().argv().empty())
+      s.set_backend(pb::BACKEND_PROCESS);
+    else if (level >= devices_level && has_devices(s))
+      s.set_backend(pb::BACKEND_QEMU);
+  }
+  const bool has_firmware_disk = level >= firmware_level && wants_firmware_disk(s);
+  if (has_firmware_disk && s.backend() == pb::BACKEND_AUTO) s.set_backend(pb::BACKEND_QEMU);
+  if (level != 0 && s.copies() == 0 && (s.disk_bytes() != 0 || has_firmware_disk))
+    s.set_copies(usual_copies(s));
+}
+
+tl::expected<void, error> validate(const pb::VmSpec& s, std::uint32_t level) {
+  if (!is_dns_label(s.name())) return invalid("name " + quote(s.name()) + name_rule);
+  if (!is_dns_label(s.tenant())) return invalid("tenant " + quote(s.tenant()) + name_rule);
+  if (s.desired() != pb::DESIRED_RUNNING && s.desired() != pb::DESIRED_STOPPED)
+    return invalid("a VM is created running or stopped");
+  return check_sizes(s)
+      .and_then([&] { return check_spec_labels(s); })
+      .and_then([&] { return check_backend(s); })
+      .and_then([&] { return check_placement(s.placement()); })
+      .and_then([&] { return check_newer_rules(s, level); });
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,64 @@
+// See start_after.hpp.
+#include "runtime/state/rules/vm/start_after.hpp"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// What stands against `vm` starting after `first`; empty: nothing.
+std::string against_order(const fleet& all, const pb::VmSpec& vm, std::string_view first) {
+  // The names are those of VMs in the state, which stay as long as this runs.
+  std::map<std::string_view, std::string_view> awaited_by{{first, {}}};
+  std::vector<std::string_view> to_visit{first};
+  while (!to_visit.empty() && !awaited_by.contains(vm.name())) {
+    if (awaited_by.size() > after_max_vms)
+      return "would start after more than " + std::to_string(after_max_vms) + " other VMs";
+    const auto name = to_visit.back();
+    to_visit.pop_back();
+    if (const auto other = all.vm(vm.tenant(), name))
+      for (const auto& earlier : other->spec().after())
+        if (awaited_by.try_emplace(earlier, name).second) to_visit.emplace_back(earlier);
+  }
+  if (!awaited_by.contains(vm.name())) return {};
+  std::string circle;
+  for (std::string_view name = vm.name(); !name.empty(); name = awaited_by.at(name))
+    circle.insert(0, " after " + std::string{name});
+  return "would wait for itself: " + vm.name() + circle;
+}
+
+}  // namespace
+
+bool may_start_after(const fleet& all, const pb::VmSpec& before, const pb::VmSpec& next,
+                     pb::Answer& answer) {
+  for (const auto& name : next.after()) {
+    if (const auto why = against_order(all, next, name); !why.empty()) {
+      refuse(answer, errc::invalid_argument, "VM " + quote(next.name()) + " " + why);
+      return false;
+    }
+    const bool is_new = std::ranges::find(before.after(), name) == before.after().end();
+    if (is_new && !all.vm(next.tenant(), name)) {
+      refuse(answer, errc::not_found,
+             "there is no VM " + quote(name) + " that " + quote(next.name()) + " could start after",
+             "create it first; see `vm list`");
+      return false;
+    }
+  }
+  return true;
+}
+
+void leave_out_circles(const fleet& all, pb::VmSpec& spec) {
+  google::protobuf::RepeatedPtrField<std::string> kept;
+  for (const auto& name : spec.after())
+    if (against_order(all, spec, name).empty()) *kept.Add() = name;
+  spec.mutable_after()->Swap(&kept);
+}
+
+}  // namespace blixard::state

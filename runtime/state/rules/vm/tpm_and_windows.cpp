@@ -1,0 +1,107 @@
+#include "runtime/state/rules/vm/tpm_and_windows.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_windows.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Windows that is killed amid its updates may not boot again.
+constexpr std::uint32_t windows_stop_seconds = 600;
+
+tl::unexpected<error> cannot_be(std::string message, std::string hint = {}) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::move(hint)));
+}
+
+tl::expected<void, error> check_windows(const pb::VmSpec& s) {
+  if (!s.qemu().disk_image().empty())
+    return cannot_be("Windows boots from a disk of the VM's own, not from a --disk-image",
+                     "make an image of the file: see `help image add`");
+  if (s.disk_bytes() == 0 && s.image().empty())
+    return cannot_be("Windows needs a disk", "give --disk SIZE or --image IMAGE");
+  if (!s.first_boot().password_hash().empty() || !s.first_boot().user().empty())
+    return cannot_be("cloudbase-init, which sets Windows up, takes no --user or --password-hash",
+                     "give --ssh-key FILE or --user-data FILE");
+  return {};
+}
+
+}  // namespace
+
+void fill_tpm_and_windows(pb::VmSpec& s) {
+  const bool is_windows = s.os() == pb::OS_WINDOWS;
+  if (is_windows && s.stop_timeout_seconds() == 0) s.set_stop_timeout_seconds(windows_stop_seconds);
+  if ((is_windows || s.tpm()) && s.backend() == pb::BACKEND_AUTO && s.process().argv().empty())
+    s.set_backend(pb::BACKEND_QEMU);
+}
+
+tl::expected<void, error> check_tpm_and_windows(const pb::VmSpec& s) {
+  if (!pb::GuestOs_IsValid(s.os()) || !pb::Hardware_IsValid(s.hardware()))
+    return cannot_be("unknown --os or --hardware");
+  const bool is_windows = s.os() == pb::OS_WINDOWS;
+  if (s.backend() == pb::BACKEND_PROCESS && (s.tpm() || is_windows))
+    return cannot_be("a process has no TPM and no system of its own",
+                     "--tpm and --os are for the qemu backend");
+  if (s.new_tpm() && !s.tpm()) return cannot_be("--new-tpm is for a VM with a TPM", "give --tpm");
+  if (s.hardware() != pb::HARDWARE_AUTO && !is_windows)
+    return cannot_be("--hardware is for Windows: other guests always have virtio",
+                     "give --os windows, or leave --hardware out");
+  return is_windows ? check_windows(s) : tl::expected<void, error>{};
+}
+
+void take_tpm_and_windows(pb::VmSpec& spec, const pb::SnapshotSource& source) {
+  if (source.tpm()) spec.set_tpm(true);
+  if (source.os() != pb::OS_WINDOWS) return;
+  spec.set_os(pb::OS_WINDOWS);
+  if (spec.hardware() == pb::HARDWARE_AUTO) spec.set_hardware(source.hardware());
+}
+
+void change_tpm_and_windows(pb::VmSpec& to, const pb::VmSet& request) {
+  const auto& from = request.spec();
+  const auto anew = [&](std::uint32_t field) {
+    return std::ranges::find(request.fields(), field) != request.fields().end();
+  };
+  if (anew(pb::VmSpec::kTpmFieldNumber)) {
+    to.set_tpm(from.tpm());
+    to.clear_new_tpm();
+  }
+  if (from.new_tpm()) to.set_new_tpm(true);
+  if (anew(pb::VmSpec::kOsFieldNumber)) to.set_os(from.os());
+  if (to.os() != pb::OS_WINDOWS) to.clear_hardware();
+  if (anew(pb::VmSpec::kHardwareFieldNumber)) to.set_hardware(from.hardware());
+}
+
+bool changes_tpm_or_os(const pb::VmSpec& before, const pb::VmSpec& next) {
+  return before.tpm() != next.tpm() || before.new_tpm() != next.new_tpm() ||
+         before.os() != next.os();
+}
+
+void note_tpm_and_windows(pb::Vm& vm, const moment& now, const pb::VmReport::One& said) {
+  if (said.tpm_kept() && vm.spec().tpm()) {
+    if (const auto* disk = firmware_disk_of(vm)) vm.set_tpm_disk(disk->id());
+    if (vm.spec().new_tpm()) note(vm, now, words::reason::GOT_NEW_TPM);
+    vm.mutable_spec()->clear_new_tpm();
+  }
+  if (!said.has_windows() || vm.spec().os() != pb::OS_WINDOWS) return;
+  const auto& run = said.windows();
+  auto& last = *vm.mutable_windows()->mutable_last();
+  if (run.has_clock_offset_seconds()) last.set_clock_offset_seconds(run.clock_offset_seconds());
+  last.set_emulated_disk(run.emulated_disk());
+  last.set_emulated_links(run.emulated_links());
+  if (!run.has_virtio_driver()) return;
+  const bool was_emulated = starts_with_emulated_disk(vm);
+  vm.mutable_windows()->set_virtio_disk(own_disk_id(vm));
+  if (was_emulated && !starts_with_emulated_disk(vm))
+    note(vm, now, words::reason::HAS_VIRTIO_DRIVER);
+}
+
+bool same_tpm_and_windows(const pb::Vm& a, const pb::Vm& b) {
+  return a.tpm_disk() == b.tpm_disk() && a.spec().new_tpm() == b.spec().new_tpm() &&
+         a.windows().SerializeAsString() == b.windows().SerializeAsString();
+}
+
+}  // namespace blixard::state

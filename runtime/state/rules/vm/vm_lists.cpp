@@ -1,0 +1,213 @@
+// See vm_lists.hpp.
+#include "runtime/state/rules/vm/vm_lists.hpp"
+
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
+
+#include <algorithm>
+
+#include "messages/domain/labels.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+using google::protobuf::internal::WireFormatLite;
+using google::protobuf::io::CodedInputStream;
+
+bool should_be_up(const pb::Vm& vm) noexcept {
+  return vm.phase() == pb::PHASE_SCHEDULED || vm.phase() == pb::PHASE_STARTING ||
+         vm.phase() == pb::PHASE_RUNNING || vm.phase() == pb::PHASE_PAUSED;
+}
+
+class vm_listing final : public pieces {
+ public:
+  vm_listing(const fleet& all, pb::VmList q, const list_options& options)
+      : pieces(pb::Answer::kVmsFieldNumber, items_of(q.limit())),
+        names_(all.names()),
+        nodes_(names_of(all.inventory())),
+        q_(std::move(q)),
+        options_(options) {
+    tenant_ = q_.tenant();
+    if (!q_.after().empty()) go_behind(q_.after());
+  }
+
+  bool go_on() override {
+    begin_step();
+    bool more = false;
+    names_.for_each_from(vm_name{tenant_, name_}, [&](const vm_ptr& vm) {
+      const auto& spec = vm->spec();
+      if (!q_.tenant().empty() && spec.tenant() != q_.tenant()) return false;
+      if (!may_look()) {
+        tenant_ = spec.tenant();
+        name_ = spec.name();
+        more = true;
+        return false;
+      }
+      return !options_.of_asker.sees(spec.tenant()) || add(vm);
+    });
+    return more;
+  }
+
+ private:
+  /// "tenant/name"; a name alone is one of the tenant that is asked for.
+  void go_behind(std::string_view last) {
+    const auto slash = last.find('/');
+    const bool alone = slash == std::string_view::npos;
+    const auto tenant = alone ? tenant_or_default(q_.tenant()) : last.substr(0, slash);
+    if (tenant < q_.tenant()) return;
+    tenant_ = tenant;
+    name_ = alone ? last : last.substr(slash + 1);
+    name_ += '\0';  // the lowest that can come behind it
+  }
+  /// False: the answer is full.
+  bool add(const vm_ptr& vm) {
+    const pb::Vm* shown = vm.get();
+    if (options_.without_lease && vm->node() == options_.without_lease.value() &&
+        should_be_up(*vm)) {
+      corrected_ = *vm;
+      show_without_lease(corrected_, options_.since_ms);
+      shown = &corrected_;
+    } else if (is_silent(*vm)) {
+      corrected_ = *vm;
+      show_silent(corrected_, nodes_);
+      shown = &corrected_;
+    }
+    if (!is_wanted(*shown)) return true;
+    encode(*shown);
+    if (!has_room(encoded_.size())) {
+      out().add_varint(pb::VmItems::kTruncatedFieldNumber, 1);
+      out().add(pb::VmItems::kNextFieldNumber, last_);
+      return false;
+    }
+    std::copy(encoded_.begin(), encoded_.end(), add_item(encoded_.size()));
+    last_ = vm->spec().tenant() + "/" + vm->spec().name();
+    return true;
+  }
+  [[nodiscard]] bool is_silent(const pb::Vm& vm) const {
+    return options_.see && vm.node() != 0 && should_be_up(vm) &&
+           !options_.see(node_id{vm.node()}).answers;
+  }
+  [[nodiscard]] bool is_wanted(const pb::Vm& vm) const {
+    if (q_.node() != 0 && vm.node() != q_.node()) return false;
+    return is_in_phases(vm, q_) && satisfies(vm.spec().labels(), q_.labels());
+  }
+  /// Without its events: `vm show` has them. A copy of the VM is made only where it has a reason,
+  /// or what is not for who asks.
+  void encode(const pb::Vm& vm) {
+    encoded_.clear();
+    const bool shows_less = has_secrets(vm) && !options_.of_asker.changes(vm.spec().tenant());
+    if (shows_less || words::has_reasons(vm)) {
+      worded_ = vm;
+      if (shows_less) leave_out_secrets(worded_);
+      worded_.clear_events();
+      words::put_words(worded_, nodes_);
+      worded_.AppendToString(&encoded_);
+      return;
+    }
+    if (vm.events().empty()) {
+      vm.AppendToString(&encoded_);
+      return;
+    }
+    whole_.clear();
+    vm.AppendToString(&whole_);
+    CodedInputStream in{reinterpret_cast<const std::uint8_t*>(whole_.data()),
+                        static_cast<int>(whole_.size())};
+    for (int from = 0; const auto tag = in.ReadTag(); from = in.CurrentPosition()) {
+      CHECK(WireFormatLite::SkipField(&in, tag));
+      if (WireFormatLite::GetTagFieldNumber(tag) == pb::Vm::kEventsFieldNumber) continue;
+      encoded_.append(whole_, static_cast<std::size_t>(from),
+                      static_cast<std::size_t>(in.CurrentPosition() - from));
+    }
+  }
+
+  const vm_name_tree names_;
+  const words::namer nodes_;
+  const pb::VmList q_;
+  const list_options options_;
+  std::string tenant_, name_;  // where the next step begins
+  std::string last_;           // in the answer
+  pb::Vm corrected_, worded_;
+  std::string whole_, encoded_;  // scratch
+};
+
+/// Names of all tenants: in each, from the first that begins so to the last.
+class vm_names final : public name_listing {
+ public:
+  vm_names(const vm_name_tree& names, const std::string& prefix, rights asker)
+      : name_listing(prefix), names_(names), asker_(std::move(asker)) {}
+
+  bool go_on() override {
+    begin_step();
+    for (;;) {
+      const pb::VmSpec* next = nullptr;  // where the search went elsewhere
+      names_.for_each_from(vm_name{tenant_, name_}, [&](const vm_ptr& vm) {
+        next = &vm->spec();
+        if (!is_in_range(*next) || !may_look()) return false;
+        next = nullptr;
+        return !asker_.sees(vm->spec().tenant()) || offer(vm->spec().name());
+      });
+      if (next == nullptr) return false;
+      const bool in_range = is_in_range(*next);
+      if (in_range) {
+        name_ = next->name();
+      } else if (next->tenant() == tenant_) {
+        tenant_ += '\0';  // the lowest that can come behind it
+        name_.clear();
+      } else {
+        tenant_ = next->tenant();
+        name_ = prefix_;
+      }
+      if (in_range || !may_look()) return true;
+    }
+  }
+
+ private:
+  [[nodiscard]] bool is_in_range(const pb::VmSpec& spec) const {
+    return spec.tenant() == tenant_ && spec.name().starts_with(prefix_);
+  }
+
+  const vm_name_tree names_;
+  const rights asker_;
+  std::string tenant_, name_;  // where the search goes on
+};
+
+}  // namespace
+
+std::unique_ptr<listing> list_vms(const machine::tables& t, const pb::Query& query,
+                                  const list_options& options) {
+  return std::make_unique<vm_listing>(t.vms_and_nodes, query.vm_list(), options);
+}
+
+std::unique_ptr<listing> list_vm_names(const machine::tables& t, const std::string& prefix,
+                                       const rights& asker) {
+  return std::make_unique<vm_names>(t.vms_and_nodes.names(), prefix, asker);
+}
+
+void show_without_lease(pb::Vm& vm, std::int64_t since_ms) {
+  if (!should_be_up(vm)) return;
+  if (vm.pid() != 0 && since_ms > 0) {
+    vm.set_phase(pb::PHASE_PAUSED);
+    *vm.mutable_why() = make_reason(reason::STANDS_STILL, {static_cast<std::uint64_t>(since_ms)});
+  } else {
+    vm.set_phase(pb::PHASE_SCHEDULED);
+    vm.set_pid(0);
+    *vm.mutable_why() = make_reason(reason::NO_LEASE_HERE);
+  }
+  vm.set_reason(words::say(vm.why()));
+}
+
+void show_silent(pb::Vm& vm, const words::namer& names) {
+  if (!should_be_up(vm)) return;
+  *vm.mutable_why() = make_reason(reason::NODE_SILENT, {vm.node()});
+  vm.set_reason(words::say(vm.why(), limits::level, names));
+}
+
+}  // namespace blixard::state

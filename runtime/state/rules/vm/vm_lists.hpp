@@ -1,0 +1,19 @@
+// Lists of VMs and of their names. They are made in steps, from the state as it was when they
+// began.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+[[nodiscard]] std::unique_ptr<listing> list_vms(const machine::tables& t, const pb::Query& query,
+                                                const list_options& options);
+[[nodiscard]] std::unique_ptr<listing> list_vm_names(const machine::tables& t,
+                                                     const std::string& prefix,
+                                                     const rights& asker);
+
+}  // namespace blixard::state

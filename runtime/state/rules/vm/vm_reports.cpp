@@ -1,0 +1,338 @@
+// Reports: what a node says of its VMs. The node is the source of truth, for its VMs of the
+// generation that it knows; anything else is stale and refused, one by one.
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "messages/domain/vm_suspension.hpp"
+#include "runtime/state/core/health.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/replicas.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/text_events.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/rules/data/disk_attachment.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/migrations.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/vm/tpm_and_windows.hpp"
+#include "runtime/state/rules/vm/vm_set.hpp"
+#include "runtime/state/rules/vm/warm.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+bool is_observable(pb::Phase p) noexcept {
+  switch (p) {
+    case pb::PHASE_STARTING:
+    case pb::PHASE_RUNNING:
+    case pb::PHASE_PAUSED:
+    case pb::PHASE_STOPPING:
+    case pb::PHASE_STOPPED:
+    case pb::PHASE_FAILED:
+    case pb::PHASE_DELETING:
+    case pb::PHASE_SCHEDULED:
+      return true;
+    case pb::PHASE_PENDING:
+    case pb::Phase_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::Phase_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return false;
+}
+
+bool is_wanted(const pb::Vm& vm) noexcept {
+  return vm.desired() == pb::DESIRED_RUNNING || vm.desired() == pb::DESIRED_PAUSED;
+}
+
+/// Whether a VM that its node gave up is tried again: somewhere else, or, where its disk binds it,
+/// there after its back-off.
+bool is_tried_again(const pb::Vm& vm, std::uint32_t level) noexcept {
+  const bool pinned = vm.spec().placement().node() != 0;
+  if (level == 0) return is_wanted(vm) && !pinned;
+  return is_wanted(vm) && vm.spec().restart().when() != pb::RESTART_NEVER &&
+         (!pinned || has_any_disk(vm));
+}
+
+bool failed(const pb::VmReport::One& one) noexcept {
+  return one.gave_up() || one.phase() == pb::PHASE_FAILED;
+}
+
+/// A run of at least the longest back-off: what went wrong before it does not count any more. So
+/// does one of unknown length, where its node's clock went back meanwhile.
+bool ran_well(const pb::Vm& vm, const moment& now) noexcept {
+  const auto since_ms =
+      now.level >= health_level ? well_since_ms(vm) : std::optional{vm.phase_ms()};
+  if (vm.phase() != pb::PHASE_RUNNING || !since_ms) return false;
+  const auto ran_ms = now.time_ms - *since_ms;
+  return ran_ms < 0 || ran_ms >= std::int64_t{vm.spec().restart().backoff_max_seconds()} * 1000;
+}
+
+bool same_observation(const pb::Vm& a, const pb::Vm& b) {
+  const auto same_format = [](const pb::Disk& x, const pb::Disk& y) {
+    return x.format() == y.format();
+  };
+  return std::ranges::equal(a.disks(), b.disks(), same_format) && a.phase() == b.phase() &&
+         a.backend() == b.backend() && a.pid() == b.pid() && is_same(why_of(a), why_of(b)) &&
+         a.accelerator() == b.accelerator() && a.taken_index() == b.taken_index() &&
+         a.runs_as().SerializeAsString() == b.runs_as().SerializeAsString() &&
+         a.health() == b.health() && is_same(a.health_why(), b.health_why()) &&
+         a.live() == b.live() && is_same(a.not_live(), b.not_live()) &&
+         a.has_next() == b.has_next() && same_tpm_and_windows(a, b) &&
+         a.started_as().SerializeAsString() == b.started_as().SerializeAsString() &&
+         a.missing_addresses() == b.missing_addresses() && a.booted() == b.booted() &&
+         a.disks_reason() == b.disks_reason() && a.disks_size() == b.disks_size();
+}
+
+/// Its guest writes to all of them: one may have come to the VM, and not yet to the guest.
+bool has_all_disks(const pb::Vm& vm, const pb::VmReport::One& one) {
+  const auto made =
+      std::ranges::count_if(vm.disks(), [](const auto& d) { return d.image().empty(); });
+  return !one.has_disks() || one.disks() >= made;
+}
+
+/// What lists have, which shorten it where a terminal has no room: a console's last lines may
+/// follow what a node said. False: there is no more than one line.
+bool keep_first_line(reason& why) {
+  const auto end = why.said().find('\n');
+  if (end != std::string::npos) why.mutable_said()->resize(end);
+  const bool inside = why.has_because() && keep_first_line(*why.mutable_because());
+  return end != std::string::npos || inside;
+}
+
+class report_taker : at_work {
+ public:
+  explicit report_taker(const at_work& w) : at_work(w) {}
+
+  void take(const pb::VmReport& report, pb::Answer& answer);
+
+ private:
+  [[nodiscard]] std::string take_one(node_id from, const pb::VmReport::One& one);
+  [[nodiscard]] pb::Vm given_up(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  [[nodiscard]] pb::Vm finished(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  [[nodiscard]] pb::Vm observed(const pb::Vm& vm, const pb::VmReport::One& one) const;
+  void free_target(const pb::Vm& vm);
+  [[nodiscard]] pb::Vm moved(const pb::Vm& vm) const;
+};
+
+/// The VM waits for a node again, and this one is tried again only after a while.
+pb::Vm report_taker::given_up(const pb::Vm& vm, const pb::VmReport::One& one) const {
+  pb::Vm out = vm;
+  if (ran_well(vm, now())) forgive(out);
+  if (vm.phase() != pb::PHASE_FAILED) out.set_crashes(vm.crashes() + 1);
+  count_give_up(out, now());
+  lose_memory(out, now());
+  if (level() != 0) {
+    note_formats(out, one.disk_format(), false);
+    // A process opens no disk: what it wrote is in its folder.
+    leave_files(out, one.untouched() && one.backend() != pb::BACKEND_PROCESS);
+  }
+  out.set_generation(vm.generation() + 1);
+  out.set_node(0);
+  enter(out, now(), pb::PHASE_PENDING);
+  note_health(out, now(), one);
+  out.set_pid(0);
+  out.clear_accelerator();
+  const auto why = because(make_reason(reason::NODE_GAVE_UP, {vm.node()}), reported(one, level()));
+  note(out, now(), why);
+  auto first = why;
+  if (level() != 0 && keep_first_line(first)) {
+    auto& all = *out.add_rejected();
+    all.set_node(vm.node());
+    add_reason(all, why, level());
+  }
+  set_why(out, now(), std::move(first));
+  return out;
+}
+
+/// It ended in good order, and nobody has to start it again.
+pb::Vm report_taker::finished(const pb::Vm& vm, const pb::VmReport::One& one) const {
+  pb::Vm out = vm;
+  forgive(out);
+  out.set_generation(vm.generation() + 1);
+  out.set_desired(pb::DESIRED_STOPPED);
+  out.set_force_stop(false);
+  enter(out, now(), pb::PHASE_STOPPED);
+  out.set_backend(one.backend());
+  out.set_pid(0);
+  out.clear_accelerator();
+  note_formats(out, one.disk_format(), true);
+  auto why = reported(one, level());
+  if (level() >= codes_level) {
+    if (why.code() != reason::FINISHED) why = because(make_reason(reason::FINISHED), why);
+    set_why(out, now(), why);
+    note(out, now(), std::move(why));
+  } else {
+    set_why(out, now(), why);
+    note(out, now(), said(finished_text(out.reason())));
+  }
+  if (out.outgrown()) leave_outgrown_node(*this, out);
+  return out;
+}
+
+pb::Vm report_taker::observed(const pb::Vm& vm, const pb::VmReport::One& one) const {
+  pb::Vm out = vm;
+  const bool deleting = vm.desired() == pb::DESIRED_DELETED;
+  const auto phase = deleting ? pb::PHASE_DELETING : failed(one) ? pb::PHASE_FAILED : one.phase();
+  if (phase != pb::PHASE_RUNNING && ran_well(vm, now())) forgive(out);
+  if (phase == pb::PHASE_FAILED && vm.phase() != phase) out.set_crashes(vm.crashes() + 1);
+  enter(out, now(), phase);
+  out.set_backend(one.backend());
+  out.set_pid(one.pid());
+  auto why = reported(one, level());
+  out.set_accelerator(bounded(one.accelerator(), limits::name_max_bytes));
+  if (level() >= machines_level) note_started_as(out, one);
+  if (level() >= tpm_level) note_tpm_and_windows(out, now(), one);
+  const bool is_down = phase == pb::PHASE_STOPPED || phase == pb::PHASE_FAILED;
+  // Its saved memory goes on with the machine and the disks that it had.
+  const bool is_saved = vm.has_suspension();
+  if (!is_saved) note_runs_as(out, one, is_down);
+  if (level() >= missing_addresses_level && !vm.nics().empty() && !(is_saved && is_down))
+    out.set_missing_addresses(one.missing_addresses());
+  if (level() >= set_all_level && phase == pb::PHASE_RUNNING && one.backend() == pb::BACKEND_QEMU)
+    out.set_booted(true);
+  if (level() >= live_moves_level) {
+    out.set_live(one.live());
+    out.clear_not_live();
+    if (one.has_not_live()) *out.mutable_not_live() = as_reported(one.not_live());
+  }
+  if (level() != 0) {
+    // Told to stop what has stopped, a node has nothing to add.
+    const bool rests = vm.phase() == pb::PHASE_STOPPED && phase == pb::PHASE_STOPPED;
+    if (rests && why.code() == reason::NOTHING) why = why_of(vm);
+    // Of one that is being deleted only what keeps it from ending matters.
+    if (deleting && one.phase() != pb::PHASE_STOPPING) why.Clear();
+    note_formats(out, one.disk_format(), phase == pb::PHASE_RUNNING && has_all_disks(out, one));
+  }
+  set_why(out, now(), std::move(why));
+  // In the order of cause and effect: it runs and is well; it is unwell and is stopped.
+  if (phase != pb::PHASE_RUNNING) note_health(out, now(), one);
+  if (auto news = state::observed(vm, out);
+      news.code() != reason::NOTHING && (!is_saved || phase == pb::PHASE_FAILED))
+    note_seen(out, now(), std::move(news));
+  if (phase == pb::PHASE_RUNNING) note_health(out, now(), one);
+  if (level() != 0) out.set_disks_reason(bounded(one.disks_reason(), limits::reason_max_bytes));
+  const bool is_new_rest = !is_saved && phase == pb::PHASE_STOPPED && vm.phase() != phase &&
+                           vm.desired() == pb::DESIRED_STOPPED;
+  if (level() != 0 && is_new_rest) refit(*this, out);
+  if (is_new_rest && out.outgrown()) leave_outgrown_node(*this, out);
+  return out;
+}
+
+/// The room that was kept for it there is room that it has.
+void report_taker::free_target(const pb::Vm& vm) {
+  if (!vm.has_move()) return;
+  pb::Vm unawaited = vm;
+  unawaited.clear_move();
+  vms_and_nodes.put_vm(std::move(unawaited));
+}
+
+/// It has ended where it was told to leave: it goes on where it was told to go.
+pb::Vm report_taker::moved(const pb::Vm& vm) const {
+  pb::Vm out = vm;
+  // Only where all copies have everything its disks are closed. Its owner may do without this one.
+  const bool has_disk_here = copy_on(vm, node_id{vm.node()}) != nullptr;
+  if (vm.disks_open() && vm.spec().copy_lag_seconds() != 0 && has_disk_here) {
+    out.set_generation(vm.generation() + 1);
+    note(out, now(), make_reason(reason::STAYS, {vm.node()}));
+    assign_as_it_fits(*this, out, node_id{vm.node()}, {.resident = node_id{vm.node()}});
+    if (!is_wanted(vm)) enter(out, now(), pb::PHASE_STOPPED);
+    return out;
+  }
+  const node_id to{vm.move_to()};
+  leave_files(out, false);
+  out.set_generation(vm.generation() + 1);
+  out.clear_move_to();
+  plan_options options;
+  const auto homes = homes_of(vm, vms_and_nodes.inventory());
+  options.homes = homes;
+  const bool wanted = is_wanted(vm);
+  const auto& in = vms_and_nodes.inventory();
+  if (wanted && !fits(in, vm.spec(), to, options) &&
+      !(vm.outgrown() && fits(in, as_it_runs_here(vm).spec(), to, options))) {
+    out.set_node(0);
+    out.set_pid(0);
+    enter(out, now(), pb::PHASE_PENDING);
+    const auto why = make_reason(reason::TARGET_CANNOT, {to.value()});
+    set_why(out, now(), why);
+    note(out, now(), why);
+    return out;
+  }
+  note(out, now(), make_reason(reason::MOVED, {vm.node(), to.value()}));
+  assign_as_it_fits(*this, out, to, options);
+  if (vm.desired() == pb::DESIRED_STOPPED) enter(out, now(), pb::PHASE_STOPPED);
+  return out;
+}
+
+/// Takes one report; says why if it is refused.
+std::string report_taker::take_one(node_id from, const pb::VmReport::One& one) {
+  const vm_id id{one.vm()};
+  const std::string label = "vm " + to_string(id) + ": ";
+  auto vm = vms_and_nodes.vm(id);
+  if (!vm) return label + "not known";
+  if (node_id{vm->node()} != from) return label + "not assigned to node " + to_string(from);
+  if (vm->generation() != one.generation())
+    return label + "generation " + std::to_string(one.generation()) + ", now " +
+           std::to_string(vm->generation());
+  if (!is_observable(one.phase()) || !pb::Backend_IsValid(one.backend()))
+    return label + "no phase or backend that a node can report";
+  // The last of a resume that has failed: the VM stays suspended, and keeps the reason.
+  if (is_suspended(*vm) && is_to_be_suspended(*vm) && one.phase() == pb::PHASE_STARTING &&
+      one.memory().step() == pb::MemoryReport::SAVED)
+    return {};
+  if (vm->has_arrival()) {
+    hear_of_arrival(*this, *vm, one);
+    vm = vms_and_nodes.vm(id);
+  }
+  if (hear_of_warm_start(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (hear_of_devices(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (hear_of_job(*this, *vm, one)) vm = vms_and_nodes.vm(id);
+  if (!vm || vm->generation() != one.generation()) return {};  // it goes, since it has ended
+  const bool ended = one.phase() == pb::PHASE_STOPPED || failed(one);
+  const auto stored = std::exchange(vm, with_memory_report(*this, vm, one));
+  if (vm->generation() != stored->generation()) {
+    vms_and_nodes.put_vm(*vm);
+  } else if (vm->desired() == pb::DESIRED_DELETED && one.gone()) {
+    delete_vm(*this, *vm, from);
+  } else if (level() != 0 && ended && is_leaving(*vm) && vm->desired() != pb::DESIRED_DELETED) {
+    free_target(*vm);
+    vms_and_nodes.put_vm(moved(*vm));
+  } else if (level() != 0 && one.finished() && is_wanted(*vm)) {
+    vms_and_nodes.put_vm(finished(*vm, one));
+  } else if (one.gave_up() && is_tried_again(*vm, level())) {
+    vms_and_nodes.put_vm(given_up(*vm, one));
+  } else if (pb::Vm now = observed(*vm, one); vm != stored || !same_observation(now, *vm)) {
+    vms_and_nodes.put_vm(std::move(now));
+  }
+  if (vm = one.has_move() ? vms_and_nodes.vm(id) : nullptr; vm) hear_of_try(*this, *vm, one.move());
+  return {};
+}
+
+void report_taker::take(const pb::VmReport& report, pb::Answer& answer) {
+  const node_id from{report.node()};
+  if (!vms_and_nodes.node(from))
+    return refuse(answer, errc::not_found, "there is no node " + to_string(from));
+  auto* refused = answer.mutable_lines();
+  for (const auto& one : report.vms())
+    if (std::string why = take_one(from, one); !why.empty()) refused->add_lines(std::move(why));
+}
+
+}  // namespace
+
+const noun& report_noun() {
+  using c = pb::Command;
+  static const noun reports{
+      .commands = {{c::kVmReportFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::vm_report, &report_taker::take>}}};
+  return reports;
+}
+
+}  // namespace blixard::state

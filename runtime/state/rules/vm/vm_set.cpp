@@ -1,0 +1,486 @@
+// `vm set`: a VM that is there gets another spec (vm_changes.hpp).
+//
+//   at once             labels, priority, restart policy, stop timeout, published ports, which
+//                       VMs it starts after, and how many copies a disk has that has some
+//   at its next start   the rest, as long as something of it runs
+//
+// Of vcpus, memory and ports a node takes over what it can while the VM runs
+// (pb::VmReport.runs_as), and Vm.runs_as says what it runs with until then. What no node could
+// change waits in Vm.next (messages/domain/vm_pending.hpp).
+//
+// Until then the VM takes the larger of both from its node and its tenant's quota. Where its node
+// has no room for it, or is none where it may be any more, it is placed again when it starts, among
+// the nodes that have its disk; one that runs goes on as it is until it is stopped or told to
+// restart (Vm.outgrown).
+#include "runtime/state/rules/vm/vm_set.hpp"
+
+#include <google/protobuf/util/message_differencer.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/vm_pending.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/state/core/health.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/events.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/data/restores.hpp"
+#include "runtime/state/rules/vm/devices.hpp"
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/migrations.hpp"
+#include "runtime/state/rules/vm/screens.hpp"
+#include "runtime/state/rules/vm/start_after.hpp"
+#include "runtime/state/rules/vm/tpm_and_windows.hpp"
+#include "runtime/state/rules/vm/vm_changes.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+using spec = pb::VmSpec;
+
+bool is_up(const pb::Vm& vm) noexcept {
+  if (vm.has_suspension()) return true;
+  return vm.node() != 0 && vm.phase() != pb::PHASE_STOPPED && vm.phase() != pb::PHASE_FAILED;
+}
+
+/// Nothing of it runs, and its guest goes on only by a start. One that a node has left behind may
+/// stand still there, and go on with what it had.
+bool is_at_rest(const pb::Vm& vm) noexcept {
+  if (vm.has_suspension()) return false;
+  if (vm.has_left_behind() && vm.left_behind().generation() == vm.generation()) return false;
+  return vm.node() == 0 || (vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED);
+}
+
+std::uint64_t growth(std::uint64_t from, std::uint64_t to) noexcept {
+  return to > from ? to - from : 0;
+}
+
+bool same_bytes(const google::protobuf::MessageLite& a, const google::protobuf::MessageLite& b) {
+  return a.SerializeAsString() == b.SerializeAsString();
+}
+
+template <class Items>
+bool are_same(const Items& a, const Items& b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
+                    [](const auto& x, const auto& y) { return same_bytes(x, y); });
+}
+
+/// What `next` has and no guest can get while it runs goes back to how it is, and waits.
+void wait_for_start(const pb::Vm& old, pb::Vm& next, log_index applied) {
+  const auto& has = old.spec();
+  auto& gets = *next.mutable_spec();
+  pb::VmNext later;
+  // What runs without copies goes by their rules from its next start on.
+  if (gets.copies() > 1 && gets.copies() != has.copies() && !is_copied(old)) {
+    later.set_copies(gets.copies());
+    gets.set_copies(has.copies());
+  }
+  if (gets.copy_lag_seconds() != has.copy_lag_seconds()) {
+    later.set_copy_lag_seconds(gets.copy_lag_seconds());
+    gets.set_copy_lag_seconds(has.copy_lag_seconds());
+  }
+  if (gets.screen() != has.screen()) {
+    later.set_screen(gets.screen());
+    gets.clear_screen();
+    if (has.has_screen()) gets.set_screen(has.screen());
+  }
+  if (!are_same(next.nics(), old.nics())) {
+    later.mutable_nics()->Swap(next.mutable_nics());
+    later.mutable_nic_specs()->Swap(gets.mutable_nics());
+    *next.mutable_nics() = old.nics();
+    *gets.mutable_nics() = has.nics();
+  }
+  let_devices_wait(has, gets, later);
+  if (!same_bytes(gets.qemu(), has.qemu())) {
+    *later.mutable_qemu() = gets.qemu();
+    gets.clear_qemu();
+    if (has.has_qemu()) *gets.mutable_qemu() = has.qemu();
+  }
+  if (!same_bytes(gets.process(), has.process())) {
+    *later.mutable_process() = gets.process();
+    gets.clear_process();
+    if (has.has_process()) *gets.mutable_process() = has.process();
+  }
+  if (later.ByteSizeLong() == 0) return;
+  later.set_set_index(old.next().set_index());
+  if (!same_bytes(later, old.next())) later.set_set_index(applied.value());
+  *next.mutable_next() = std::move(later);
+}
+
+/// 0: that field is no number.
+std::uint64_t number_in(const spec& s, const google::protobuf::FieldDescriptor* field) {
+  using type = google::protobuf::FieldDescriptor;
+  if (field->is_repeated()) return 0;
+  if (field->type() == type::TYPE_UINT32) return spec::GetReflection()->GetUInt32(s, field);
+  return field->type() == type::TYPE_UINT64 ? spec::GetReflection()->GetUInt64(s, field) : 0;
+}
+
+/// CHANGED: each field that differs, what it was and what it is. Only numbers are told, since
+/// variables, command lines and first-boot settings may have secrets.
+reason change_between(pb::Vm old, pb::Vm next) {
+  take_next(old);
+  take_next(next);
+  std::vector<const google::protobuf::FieldDescriptor*> differing;
+  google::protobuf::util::MessageDifferencer compare;
+  for (int i = 0; i < spec::descriptor()->field_count(); ++i)
+    if (const auto* field = spec::descriptor()->field(i);
+        !compare.CompareWithFields(old.spec(), next.spec(), {field}, {field}))
+      differing.push_back(field);
+  std::ranges::sort(differing, {}, [](const auto* field) { return field->number(); });
+  auto out = make_reason(reason::CHANGED);
+  for (const auto* field : differing) {
+    out.add_n(static_cast<std::uint64_t>(field->number()));
+    out.add_n(number_in(old.spec(), field));
+    out.add_n(number_in(next.spec(), field));
+  }
+  return out;
+}
+
+/// It stands against a node whoever else is there.
+bool is_of_placement(const objection& o) noexcept {
+  if (o.kind == objection_kind::tpm) return true;
+  return o.kind == objection_kind::pinned || o.kind == objection_kind::unnamed ||
+         o.kind == objection_kind::label || o.kind == objection_kind::backend ||
+         o.kind == objection_kind::firmware || o.kind == objection_kind::cpu;
+}
+
+/// False: a process would get a kernel, or a virtual machine a command.
+bool stays_what_it_is(const spec& before, const spec& next, pb::Answer& answer) {
+  const bool is_process = before.backend() == pb::BACKEND_PROCESS;
+  const bool is_other = is_process ? next.has_qemu() && !before.has_qemu()
+                                   : next.has_process() && !before.has_process();
+  if (!is_other) return true;
+  refuse(answer, errc::invalid_argument,
+         "VM " + quote(before.name()) +
+             (is_process ? " is a process, which boots no kernel"
+                         : " is a virtual machine, which runs no command of yours"),
+         "create another VM for that");
+  return false;
+}
+
+class vm_setter : at_work {
+ public:
+  explicit vm_setter(const at_work& w) : at_work(w) {}
+
+  void set(const pb::VmSet& request, pb::Answer& answer);
+
+ private:
+  [[nodiscard]] bool may_change(const pb::VmSet& request, const pb::Vm& old,
+                                pb::Answer& answer) const;
+  [[nodiscard]] bool change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
+                            pb::Answer& answer) const;
+  [[nodiscard]] reason lacks(const node_usage& node, const pb::Vm& old, const spec& next) const;
+  [[nodiscard]] reason keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const;
+  [[nodiscard]] bool can_start(const pb::Vm& next, pb::Answer& answer) const;
+  [[nodiscard]] bool keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const;
+  [[nodiscard]] bool choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const;
+  void note_what_waits(const pb::Vm& old, pb::Vm& next) const;
+};
+
+/// What the node does not have for it; nothing: it still fits.
+reason vm_setter::lacks(const node_usage& node, const pb::Vm& old, const spec& next) const {
+  // As it is counted there (fleet.cpp).
+  const auto& has = old.has_runs_as() ? old.runs_as() : old.spec();
+  const auto& due = old.outgrown() ? has : old.spec();
+  const auto vcpus = growth(std::max(has.vcpus(), due.vcpus()), next.vcpus());
+  const auto bytes = growth(std::max(has.memory_bytes(), due.memory_bytes()), next.memory_bytes());
+  const auto free_vcpus = growth(node.allocated.vcpus, node.capacity.vcpus);
+  const auto free_bytes = growth(node.allocated.memory_bytes, node.capacity.memory_bytes);
+  if (vcpus > free_vcpus) return make_reason(reason::MORE_VCPUS, {vcpus, free_vcpus});
+  if (bytes > free_bytes) return make_reason(reason::MORE_MEMORY, {bytes, free_bytes});
+  const auto listens = [](const auto& ports, std::uint32_t host) {
+    return std::ranges::find(ports, host, &pb::PortForward::host) != ports.end();
+  };
+  for (const auto& p : next.ports())
+    if (!listens(due.ports(), p.host()) && !listens(has.ports(), p.host()) &&
+        vms_and_nodes.inventory().group_count(port_name(p.host()), node.id) != 0)
+      return make_reason(reason::PORT_TAKEN, {p.host()});
+  return {};
+}
+
+/// Why its new placement does not let it stay there; nothing: it may. What was not changed is not
+/// held against a VM that is there.
+reason vm_setter::keeps_off(const node_usage& node, const pb::Vm& old, const spec& next) const {
+  if (level() < set_all_level) return {};
+  const auto& before = old.spec().placement();
+  if (same_bytes(before, next.placement()) && !old.runs_as().has_placement()) return {};
+  const bool is_counted = before.anti_affinity_group() == next.placement().anti_affinity_group();
+  const auto asks =
+      make_request(vms_and_nodes.inventory(), next, {.resident = is_counted ? node.id : node_id{}});
+  std::vector<objection> against;
+  if (find_objections(asks, node, &against)) return {};
+  std::erase_if(against, [](const objection& o) {
+    return !is_of_placement(o) && o.kind != objection_kind::group;
+  });
+  pb::NodeReason out;
+  describe(asks, node, against, out);
+  return out.why().empty() ? reason{} : out.why(0);
+}
+
+/// Of a VM at rest, which would not start: it may nowhere be where its disk is, or nowhere at all.
+bool vm_setter::can_start(const pb::Vm& next, pb::Answer& answer) const {
+  const auto& in = vms_and_nodes.inventory();
+  const auto homes = homes_of(next, in);
+  const auto asks = make_request(in, next.spec(), {.homes = homes});
+  bool found = false;
+  const auto look = [&](const node_usage& n) {
+    std::vector<objection> against;
+    found = n.facts->state() != pb::NODE_LEFT &&
+            (find_objections(asks, n, &against) || std::ranges::none_of(against, is_of_placement));
+    return !found;  // the search goes on
+  };
+  if (homes.empty()) in.nodes.for_each_from(node_id{}, look);
+  for (const auto home : homes)
+    if (const auto* n = in.find(node_id{home}); n != nullptr && !found) look(*n);
+  if (found) return true;
+  if (homes.empty())
+    refuse(answer, errc::unplaceable, "no node could run " + vm_label(next), "see `node list`");
+  else
+    refuse(answer, errc::unplaceable,
+           vm_label(next) + " could not start: its disk is on " +
+               words::node_names({homes.begin(), homes.end()}),
+           "`vm start " + next.spec().name() +
+               "` first: its disk is copied to the new node while it runs");
+  return false;
+}
+
+/// False: it runs, and no other node could take it with its new spec either.
+bool vm_setter::keep_or_leave_node(const pb::Vm& old, pb::Vm& next, pb::Answer& answer) const {
+  next.clear_outgrown();
+  const auto& in = vms_and_nodes.inventory();
+  const bool is_placed_anew =
+      level() >= set_all_level && !same_bytes(old.spec().placement(), next.spec().placement());
+  if (is_placed_anew && (old.node() == 0 || is_at_rest(old)) && !can_start(next, answer))
+    return false;
+  const auto* node = in.find(node_id{next.node()});
+  if (node == nullptr) return true;  // it is placed when it starts
+  const auto lack = lacks(*node, old, next.spec());
+  const auto off = keeps_off(*node, old, next.spec());
+  const bool has_room = lack.code() == reason::NOTHING;
+  if (has_room && off.code() == reason::NOTHING) return true;
+  if (old.outgrown() && !is_placed_anew &&
+      same_bytes(started_with(next.spec()), started_with(old.spec()))) {
+    next.set_outgrown(true);  // as before
+    return true;
+  }
+  const auto why = has_room ? because(make_reason(reason::MAY_NOT_STAY, {old.node()}), off)
+                            : because(make_reason(reason::WOULD_NEED, {old.node()}), lack);
+  if (!is_up(old) && old.desired() == pb::DESIRED_STOPPED) {
+    leave_outgrown_node(*this, next, has_room ? why : reason{});
+    return true;
+  }
+  if (!what_binds(next).empty() ||
+      plan_of_move(without_room_for(in, old), next, {.listed_max = 1, .rejected_max = 0}).node() ==
+          0) {
+    refuse(answer, errc::unplaceable, vm_label(old) + " " + words::say(why, level()),
+           has_room ? "no other node can take it either: see `node list`"
+                    : "no other node can take it: `vm explain " + old.spec().name() +
+                          "` says what each lacks");
+    return false;
+  }
+  next.set_outgrown(true);
+  note(next, now(), why);
+  return true;
+}
+
+/// What is for its first boot is read at that.
+bool vm_setter::may_change(const pb::VmSet& request, const pb::Vm& old, pb::Answer& answer) const {
+  const auto no = [&](std::string why, std::string hint) {
+    refuse(answer, errc::invalid_state, vm_label(old) + " " + std::move(why), std::move(hint));
+    return false;
+  };
+  if (old.desired() == pb::DESIRED_DELETED) return no("is being deleted", {});
+  if (!is_no_test(old, answer)) return false;
+  if (const auto field = fixed_field(request, level())) {
+    refuse(answer, errc::invalid_argument,
+           "field " + std::to_string(*field) + " of a VM's spec stays as it is");
+    return false;
+  }
+  if (level() < set_all_level || request.first_boot().empty()) return true;
+  const bool was_used = std::ranges::any_of(
+      old.disks(), [](const pb::Disk& d) { return d.name().empty() && !d.format().empty(); });
+  // To a guest that has had no seed, the one that appears is its first boot.
+  if (old.spec().has_first_boot() && (was_used || (old.booted() && !old.disks().empty())))
+    return no("has already booted: first-boot settings are not read again",
+              "change it in the guest: `vm console " + old.spec().name() + "`");
+  if (!is_at_rest(old))
+    return no("is up: its guest may already have read its first-boot settings",
+              "`vm stop " + old.spec().name() + "` first");
+  return true;
+}
+
+/// False: `next` cannot be, as the answer says.
+bool vm_setter::change(const pb::VmSet& request, const pb::Vm& old, pb::Vm& next,
+                       pb::Answer& answer) const {
+  const bool sets_all = level() >= set_all_level;
+  if (sets_all) take_next(next);
+  auto& to = *next.mutable_spec();
+  const spec before = to;
+  to = changed(before, request, level());
+  if (sets_all &&
+      (!stays_what_it_is(before, to, answer) || !place_addresses(*this, request, to, answer)))
+    return false;
+  if (changes_tpm_or_os(before, to) && !is_at_rest(old)) {
+    refuse(answer, errc::invalid_state, vm_label(old) + " is up: its TPM and --os stay as they are",
+           "`vm stop " + old.spec().name() + "` first");
+    return false;
+  }
+  fill_defaults(to, level());
+  if (!sets_all) to.set_copies(old.spec().copies());  // was decided with its disk
+  if (to.backend() == pb::BACKEND_PROCESS && !to.ports().empty()) {
+    refuse(answer, errc::invalid_argument, "a process listens on the host's ports itself");
+    return false;
+  }
+  // One of the first release may have been made by older rules.
+  if (const auto ok = validate(to, level()); !ok && validate(old.spec(), level())) {
+    refuse(answer, ok.error().code, ok.error().message, ok.error().hint);
+    return false;
+  }
+  if (!sets_all) return true;
+  if (request.spec().screen() && !can_have_screen(to, answer)) return false;
+  if (!std::ranges::equal(before.after(), to.after()) &&
+      !may_start_after(vms_and_nodes, before, to, answer))
+    return false;
+  if (!take_devices(*this, old, before, is_at_rest(old), next, answer)) return false;
+  const bool is_connected_anew =
+      !are_same(before.nics(), to.nics()) || !are_same(before.publish(), to.publish());
+  // Who takes a change back gets the address again with which the VM runs.
+  if (is_connected_anew) next.mutable_nics()->MergeFrom(old.nics());
+  if (is_connected_anew && !give_addresses(*this, next, answer)) return false;
+  if (!is_at_rest(old)) wait_for_start(old, next, applied);
+  return true;
+}
+
+/// With `--cpu` its model is chosen anew, for its next start. False: its node lacks that one.
+bool vm_setter::choose_cpu(const pb::VmSet& request, pb::Vm& next, pb::Answer& answer) const {
+  const auto& fields = request.fields();
+  if (std::find(fields.begin(), fields.end(), spec::kCpuFieldNumber) == fields.end() ||
+      next.spec().backend() == pb::BACKEND_PROCESS)
+    return true;
+  if (const auto node = vms_and_nodes.node(node_id{next.node()});
+      node && !has_cpu(*node, next.spec().cpu())) {
+    const auto id = std::to_string(node->id());
+    refuse(answer, errc::unplaceable,
+           "node " + id + " " + words::say(lacks_cpu(*node, next.spec().cpu())),
+           "`node show " + id + "` lists its models");
+    return false;
+  }
+  next.mutable_machine()->clear_cpu();
+  next.mutable_machine()->clear_address_bits();
+  fit_machine(vms_and_nodes.inventory(), next, now());
+  return true;
+}
+
+/// What it runs with until its next start, where that is not what it has been given.
+void vm_setter::note_what_waits(const pb::Vm& old, pb::Vm& next) const {
+  const auto starts = started_with(next.spec());
+  const bool is_as_before = same_bytes(starts, started_with(old.spec())) &&
+                            next.outgrown() == old.outgrown() &&
+                            same_bytes(next.next(), old.next());
+  if (!is_as_before) {
+    next.set_set_index(applied.value());
+    if ((is_up(old) || next.outgrown()) && !old.has_runs_as())
+      *next.mutable_runs_as() = started_with(old.spec());
+    if (!is_up(old) && !next.outgrown()) next.clear_runs_as();
+  }
+  const auto* node = vms_and_nodes.inventory().find(node_id{old.node()});
+  if (next.outgrown() && node != nullptr &&
+      keeps_off(*node, old, next.spec()).code() != reason::NOTHING)
+    *next.mutable_runs_as()->mutable_placement() =
+        old.runs_as().has_placement() ? old.runs_as().placement() : old.spec().placement();
+  else if (next.has_runs_as())
+    next.mutable_runs_as()->clear_placement();
+  if (!is_as_before && same_bytes(next.runs_as(), starts)) next.clear_runs_as();  // as it was
+}
+
+void vm_setter::set(const pb::VmSet& request, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(request.tenant());
+  const auto old = vms_and_nodes.vm(tenant, request.name());
+  if (!old) return no_such_vm(answer, tenant, request.name());
+  pb::Vm next = *old;
+  if (!may_change(request, *old, answer) || !change(request, *old, next, answer) ||
+      !change_firmware(*this, request, *old, next, answer) || !choose_cpu(request, next, answer))
+    return;
+  const auto& to = next.spec();
+  const demand more{to.tenant(),
+                    0,
+                    {growth(std::max(old->spec().vcpus(), old->runs_as().vcpus()), to.vcpus()),
+                     growth(std::max(old->spec().memory_bytes(), old->runs_as().memory_bytes()),
+                            to.memory_bytes()),
+                     0}};
+  if (!tables.has_room(growth(old->spec().ByteSizeLong() + old->next().ByteSizeLong(),
+                              to.ByteSizeLong() + next.next().ByteSizeLong()),
+                       answer) ||
+      !all_admit(*this, more, answer) || !keep_or_leave_node(*old, next, answer))
+    return;
+  note_what_waits(*old, next);
+  follow_job_change(request, now(), next);
+  forget_other_health(*old, next, now());
+  if (!same_bytes(to, old->spec()) || !same_bytes(next.next(), old->next()))
+    note(next, now(),
+         level() < events_level ? make_reason(reason::CHANGED) : change_between(*old, next));
+  *answer.mutable_vm() = next;
+  vms_and_nodes.put_vm(std::move(next));
+}
+
+}  // namespace
+
+spec started_with(const spec& s) {
+  spec out;
+  out.set_vcpus(s.vcpus());
+  out.set_memory_bytes(s.memory_bytes());
+  *out.mutable_ports() = s.ports();
+  return out;
+}
+
+void note_runs_as(pb::Vm& vm, const pb::VmReport::One& said, bool is_down) {
+  if (is_down || said.started_index() >= vm.next().set_index()) take_next(vm);
+  if (vm.outgrown()) return;  // it goes on as it was, also after a crash
+  if (said.set_index() >= vm.set_index()) vm.set_taken_index(vm.set_index());
+  if (is_down || (said.set_index() >= vm.set_index() && !said.has_runs_as()))
+    vm.clear_runs_as();
+  else if (said.has_runs_as() && said.set_index() >= vm.set_index())
+    *vm.mutable_runs_as() = started_with(said.runs_as());
+}
+
+void leave_outgrown_node(const at_work& w, pb::Vm& vm, reason why) {
+  note(vm, w.now(),
+       why.code() == reason::NOTHING ? make_reason(reason::HAS_NO_ROOM, {vm.node()})
+                                     : std::move(why));
+  leave_files(vm, false);
+  vm.set_node(0);
+  vm.set_generation(vm.generation() + 1);
+}
+
+void assign_as_it_fits(const at_work& w, pb::Vm& vm, node_id node, const plan_options& options) {
+  const bool has_room =
+      !vm.outgrown() || fits(w.vms_and_nodes.inventory(), vm.spec(), node, options);
+  const auto runs_as = vm.runs_as();
+  assign(w, vm, node);
+  if (has_room) return;
+  *vm.mutable_runs_as() = runs_as;
+  vm.set_outgrown(true);
+}
+
+const noun& set_noun() {
+  using c = pb::Command;
+  static const noun setting{.commands = {{c::kVmSetFieldNumber, 1, proposer::client, room::asked,
+                                          needs::vm_set, run<&c::vm_set, &vm_setter::set>}}};
+  return setting;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,520 @@
+// VMs: commands and queries. README.md has a table of what a command does in each phase.
+#include <algorithm>
+#include <memory>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/labels.hpp"
+#include "messages/domain/newest_replica.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/describe/annotate.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/node_names.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/placement/mobility.hpp"
+#include "runtime/state/placement/placement.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "runtime/state/rules/data/disks.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/images.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/trash.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/rules/vm/migrations.hpp"
+#include "runtime/state/rules/vm/spec.hpp"
+#include "runtime/state/rules/vm/suspension.hpp"
+#include "runtime/state/rules/vm/vm_create.hpp"
+#include "runtime/state/rules/vm/vm_lists.hpp"
+#include "runtime/state/rules/vm/vm_set.hpp"
+#include "runtime/state/rules/vm/warm.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+bool is_deleting(const pb::Vm& vm) noexcept { return vm.desired() == pb::DESIRED_DELETED; }
+
+void cannot(const pb::Vm& vm, std::string_view why, pb::Answer& answer, std::string hint = {}) {
+  refuse(answer, errc::invalid_state, vm_label(vm) + " " + std::string{why}, std::move(hint));
+}
+
+/// Nobody has written to it: there is nothing in it that the image has not.
+bool is_still_an_image(const pb::Disk& d) { return !d.base().empty() && d.format().empty(); }
+
+void show_vm(const pb::Vm& vm, pb::Answer& answer) { *answer.mutable_vm() = vm; }
+
+/// A virtual machine is wanted, and the node has none to give: a process stands in for it.
+bool is_stand_in(const pb::VmSpec& spec, const pb::Node& node) {
+  return spec.backend() == pb::BACKEND_AUTO && spec.process().argv().empty() &&
+         std::ranges::find(node.backends(), pb::BACKEND_QEMU) == node.backends().end();
+}
+
+class vm_commands : at_work {
+ public:
+  explicit vm_commands(const at_work& w) : at_work(w) {}
+
+  void create(const pb::VmCreate& create, pb::Answer& answer);
+  void act(const pb::VmAction& action, pb::Answer& answer);
+  void place(const pb::VmPlace& request, pb::Answer& answer);
+  void remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer,
+              reason::Code why = reason::TOLD_TO_GO);
+
+ private:
+  void store(pb::Vm vm, pb::Answer& answer);
+  [[nodiscard]] pb::Vm told(const pb::Vm& vm, reason::Code what) const;
+  [[nodiscard]] bool find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict);
+  [[nodiscard]] bool find_node_as_it_was(pb::Vm& vm, const plan_options& options);
+  [[nodiscard]] pb::Vm without_lost_disks(const pb::Vm& vm, node_id failed_on) const;
+  [[nodiscard]] bool trust_copies(pb::Vm& vm) const;
+  [[nodiscard]] std::vector<std::uint64_t> unseen_copies(const pb::Vm& vm) const;
+  [[nodiscard]] bool skip_unseen_copies(pb::Vm& vm) const;
+  [[nodiscard]] reason why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const;
+  [[nodiscard]] bool may_still_run(const pb::Vm& vm) const;
+  void start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer);
+  void stop(const vm_ptr& vm, bool force, pb::Answer& answer);
+  [[nodiscard]] bool is_wanted_elsewhere(const pb::Vm& vm) const;
+  void restart(const vm_ptr& vm, pb::Answer& answer);
+  void pause(const vm_ptr& vm, pb::Answer& answer);
+  void resume(const vm_ptr& vm, pb::Answer& answer);
+};
+
+void vm_commands::store(pb::Vm vm, pb::Answer& answer) {
+  show_vm(vm, answer);
+  vms_and_nodes.put_vm(std::move(vm));
+}
+
+/// A new generation of the VM: reports about the one before are stale from here on.
+pb::Vm vm_commands::told(const pb::Vm& vm, reason::Code what) const {
+  pb::Vm out = vm;
+  out.set_generation(vm.generation() + 1);
+  note(out, now(), what);
+  return out;
+}
+
+/// Assigns the VM to the proposed node if nothing has changed since, else to the best of the
+/// candidates by now: of many decisions that were made at once, as after the loss of a node, each
+/// names the same node. Where none of them fits, to what the planner says now. False: it fits
+/// nowhere, `verdict` says why, and the VM is unchanged.
+bool vm_commands::find_node(pb::Vm& vm, const pb::Decision& proposed, pb::Decision& verdict) {
+  const auto& in = vms_and_nodes.inventory();
+  const auto& spec = vm.spec();
+  const auto homes = homes_of(vm, vms_and_nodes.inventory());
+  plan_options options;
+  options.avoid = gave_up(vm);
+  options.homes = homes;
+  // What it takes so far is counted where it was before this command.
+  if (const auto before = vms_and_nodes.vm(vm_id{vm.id()})) options.resident = seat_of(*before);
+  options.listed_max = options.rejected_max = limits::reasons_max_nodes;
+  // That the others do not have the disk is said once, by the reason.
+  if (!homes.empty()) options.rejected_max = homes.size();
+  const bool alone = proposed.candidates_size() < 2;
+  const bool holds = proposed.node() != 0 &&
+                     (alone || proposed.inventory_version() == in.version.value()) &&
+                     fits(in, spec, node_id{proposed.node()}, options);
+  // The candidates of a burst may all be in the zone that the first one has just gone to.
+  const bool spreads = level() >= start_order_level && !spec.placement().spread().empty();
+  if (!holds && !spreads) verdict = choose_again(in, spec, proposed, options);
+  if (!holds && verdict.node() == 0) verdict = plan(in, spec, options);
+  const auto& decision = holds ? proposed : verdict;
+  if (decision.node() == 0 && vm.outgrown() && find_node_as_it_was(vm, options)) return true;
+  if (decision.node() == 0) {
+    if (level() != 0 && vm.id() != 0) fix_as_pinned(in, vm, options.resident, verdict);
+    return false;
+  }
+  const auto chosen = with_image(*this, vm, decision, options);
+  if (spec.placement().strategy() == pb::STRATEGY_ROUND_ROBIN)
+    vms_and_nodes.note_round_robin(chosen);
+  note(vm, now(), placed(spec, decision, chosen));
+  assign(*this, vm, chosen);
+  return true;
+}
+
+/// `vm set` has given it more than any node that it could start on has for it by now: better it
+/// runs with what it had.
+bool vm_commands::find_node_as_it_was(pb::Vm& vm, const plan_options& options) {
+  const auto decision = plan(vms_and_nodes.inventory(), as_it_runs_here(vm).spec(), options);
+  if (decision.node() == 0) return false;
+  note(vm, now(), reason::GOES_ON_AS_IT_WAS);
+  assign_as_it_fits(*this, vm, node_id{decision.node()}, options);
+  return true;
+}
+
+void vm_commands::create(const pb::VmCreate& create, pb::Answer& answer) {
+  pb::Vm vm;
+  if (!make_vm(*this, create, nullptr, vm, answer)) return;
+  if (pb::Decision verdict; vm.desired() == pb::DESIRED_STOPPED)
+    enter(vm, now(), pb::PHASE_STOPPED);  // gets a node when it is started
+  else if (!find_node(vm, create.decision(), verdict))
+    return unplaceable(vm.spec().name(), in_level(std::move(verdict), level()), level(), answer);
+  vm.set_id(tables.next_vm_id++);
+  store(std::move(vm), answer);
+}
+
+void vm_commands::act(const pb::VmAction& action, pb::Answer& answer) {
+  const auto tenant = tenant_or_default(action.tenant());
+  auto vm = vms_and_nodes.vm(tenant, action.name());
+  if (!vm) return no_such_vm(answer, tenant, action.name());
+  if (is_deleting(*vm) && action.action() != pb::VM_DELETE)
+    return cannot(*vm, "is being deleted", answer);
+  if (vm = act_on_memory(*this, vm, action, answer); !vm) return;
+  switch (action.action()) {
+    case pb::VM_START:
+      return start(vm, action.accept_loss(), answer);
+    case pb::VM_STOP:
+      return stop(vm, action.force(), answer);
+    case pb::VM_RESTART:
+      return restart(vm, answer);
+    case pb::VM_PAUSE:
+      return pause(vm, answer);
+    case pb::VM_RESUME:
+      return resume(vm, answer);
+    case pb::VM_DELETE:
+      return remove(vm, action, answer);
+    case pb::VM_SUSPEND:
+    case pb::VmActionKind_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::VmActionKind_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  refuse(answer, errc::internal, "the action is not known to this version");
+}
+
+/// Good copies on nodes that are there count whatever their files say of themselves: somebody has
+/// moved a data directory, as a rule, and takes them for what they are. False: there are none, or
+/// that has been said before, and they are of no use.
+bool vm_commands::trust_copies(pb::Vm& vm) const {
+  bool any = false;
+  if (!is_copied(vm)) return any;
+  for (auto& disk : *vm.mutable_disks())
+    for (auto& copy : *disk.mutable_copies()) {
+      if (copy.state() != pb::Disk::COPY_IN_SYNC || copy.stamp() == 0 ||
+          !vms_and_nodes.is_there(node_id{copy.node()}))
+        continue;
+      copy.set_stamp(0);
+      any = true;
+    }
+  if (any) vm.set_disks_open(true);  // they may differ
+  return any;
+}
+
+/// The nodes that are away, of copies of which any may be the newest.
+std::vector<std::uint64_t> vm_commands::unseen_copies(const pb::Vm& vm) const {
+  if (!is_unsure_of_copies(vm)) return {};
+  auto out = homes_of(vm, vms_and_nodes.inventory());
+  std::erase_if(out, [&](std::uint64_t home) {
+    return vms_and_nodes.is_there(node_id{home}) && !vms_and_nodes.node(node_id{home})->removed();
+  });
+  return out;
+}
+
+/// Those copies count that are there. False: all are.
+bool vm_commands::skip_unseen_copies(pb::Vm& vm) const {
+  const auto unseen = unseen_copies(vm);
+  if (unseen.empty()) return false;
+  if (give_up_copies(vm, unseen, applied).disk != given_up::result::nothing) renew_bases(*this, vm);
+  auto skipped = make_reason(reason::COPY_SKIPPED);
+  skipped.mutable_n()->Add(unseen.begin(), unseen.end());
+  note(vm, now(), std::move(skipped));
+  return true;
+}
+
+/// The VM without the disks that it cannot start from: their nodes are away, or gave it up, or it
+/// has failed there.
+pb::Vm vm_commands::without_lost_disks(const pb::Vm& vm, node_id failed_on) const {
+  pb::Vm out = vm;
+  std::vector<std::uint64_t> lost;
+  const auto tried = gave_up(vm);
+  for (const auto home : homes_of(vm, vms_and_nodes.inventory()))
+    if (!vms_and_nodes.is_there(node_id{home}) || node_id{home} == failed_on ||
+        std::ranges::find(tried, home) != tried.end())
+      lost.push_back(home);
+  if (!vm.disks().empty())  // nor is an older copy of use that is away, too
+    for (const auto& copy : vm.disks(0).copies())
+      if (copy.state() != pb::Disk::COPY_IN_SYNC && !vms_and_nodes.is_there(node_id{copy.node()}))
+        lost.push_back(copy.node());
+  const auto given_up = give_up_copies(out, lost, applied);
+  if (given_up.disk == given_up::result::nothing) return vm;
+  renew_bases(*this, out);
+  auto told = make_reason(reason::DISK_GIVEN_UP, {given_up.node.value()});
+  told.mutable_n()->Add(lost.begin(), lost.end());
+  note(out, now(), std::move(told));
+  return out;
+}
+
+/// Its node has not told its end for good: one that has failed there is started again by the node
+/// itself, which may not have heard of this command.
+bool vm_commands::may_still_run(const pb::Vm& vm) const {
+  const bool ended = vm.desired() == pb::DESIRED_STOPPED && vm.phase() == pb::PHASE_STOPPED;
+  return level() >= give_back_level && !ended && vms_and_nodes.is_there(node_id{vm.node()});
+}
+
+void vm_commands::start(const vm_ptr& vm, bool accept_loss, pb::Answer& answer) {
+  if (vm->desired() == pb::DESIRED_PAUSED)
+    return cannot(*vm, "is paused, not stopped", answer,
+                  advise(*this, vm->spec(), {"resume", " lets it go on", "resume it"}));
+  // What should run and does not, because it failed or ended by itself, is started again; what
+  // waits for a node is placed now, whatever it waited for, or whoever asks hears why it cannot be.
+  const bool wanted = vm->desired() == pb::DESIRED_RUNNING;
+  const bool ended = vm->phase() == pb::PHASE_FAILED || vm->phase() == pb::PHASE_STOPPED;
+  const bool hangs = accept_loss && vm->phase() == pb::PHASE_STARTING;
+  if (wanted && !ended && !hangs && !is_pending(*vm)) return show_vm(*vm, answer);
+  pb::Vm next = told(*vm, reason::TOLD_TO_START);
+  next.set_desired(pb::DESIRED_RUNNING);
+  next.set_force_stop(false);
+  // Its node has seen this VM asked to run before: only another count of restarts tells it again.
+  if ((wanted && ended) || hangs || vm->phase() == pb::PHASE_FAILED)
+    next.set_restarts(vm->restarts() + 1);
+  const auto homes = homes_of(*vm, vms_and_nodes.inventory());
+  const bool trusts = accept_loss && (skip_unseen_copies(next) || trust_copies(next));
+  const bool failed = vm->phase() == pb::PHASE_FAILED && !homes.empty() && !trusts;
+  const node_id failed_on{accept_loss && failed ? vm->node() : 0};
+  const bool is_home = homes.empty() || std::ranges::find(homes, vm->node()) != homes.end();
+  if (level() != 0 && vm->node() != 0 &&
+      (failed_on || !is_home || vm->outgrown() || !vms_and_nodes.is_there(node_id{vm->node()}))) {
+    leave_files(next, false);
+    next.set_node(0);
+  }
+  if (accept_loss && next.node() == 0 && !trusts) next = without_lost_disks(next, failed_on);
+  if (pb::Decision verdict; next.node() != 0)
+    assign(*this, next, node_id{next.node()});
+  else if (!find_node(next, {}, verdict))
+    return unplaceable(vm->spec().name(), in_level(std::move(verdict), level()), level(), answer);
+  forgive(next);
+  if (next.node() != vm->node() && may_still_run(*vm)) {
+    next.set_move_to(next.node());  // as it has told its end (vm_reports.cpp)
+    next.set_node(vm->node());
+    begin_move(*this, next);
+    enter(next, now(), pb::PHASE_STOPPING);
+  }
+  if (accept_loss && next.spec().os() == pb::OS_WINDOWS)
+    next.mutable_windows()->set_losses(next.windows().losses() + 1);
+  if (accept_loss) list_given_up(vms_and_nodes, *vm, next);
+  store(std::move(next), answer);
+}
+
+void vm_commands::stop(const vm_ptr& vm, bool force, pb::Answer& answer) {
+  const bool stopped = vm->desired() == pb::DESIRED_STOPPED;
+  const bool harder = force && !vm->force_stop() && vm->phase() == pb::PHASE_STOPPING;
+  if (stopped && !harder) return show_vm(*vm, answer);
+  pb::Vm next = told(*vm, force ? reason::TOLD_TO_STOP_NOW : reason::TOLD_TO_STOP);
+  next.set_desired(pb::DESIRED_STOPPED);
+  next.set_force_stop(force);
+  enter(next, now(), vm->node() == 0 ? pb::PHASE_STOPPED : pb::PHASE_STOPPING);
+  clear_why(next);
+  clear_verdict(next);
+  store(std::move(next), answer);
+}
+
+/// Its node has no room for what it was given, and another one has.
+bool vm_commands::is_wanted_elsewhere(const pb::Vm& vm) const {
+  const node_id here{vm.node()};
+  const auto in = without_room_for(vms_and_nodes.inventory(), vm);
+  if (!here || !what_binds(vm).empty() || fits(in, vm.spec(), here, {.resident = here}))
+    return false;
+  pb::Vm whole = vm;
+  whole.clear_outgrown();
+  return plan_of_move(in, whole, {.listed_max = 1, .rejected_max = 0}).node() != 0;
+}
+
+void vm_commands::restart(const vm_ptr& vm, pb::Answer& answer) {
+  if (vm->desired() == pb::DESIRED_STOPPED)
+    return cannot(*vm, "is stopped", answer,
+                  advise(*this, vm->spec(), {"start", " starts it", "start it"}));
+  if (vm->outgrown() && is_wanted_elsewhere(*vm)) return start_elsewhere(*this, *vm, answer);
+  pb::Vm next = told(*vm, reason::TOLD_TO_RESTART);
+  next.set_desired(pb::DESIRED_RUNNING);
+  next.set_restarts(vm->restarts() + 1);
+  forgive(next);
+  if (vm->node() != 0)  // else it waits for a node as before
+    assign_as_it_fits(*this, next, node_id{vm->node()}, {.resident = node_id{vm->node()}});
+  store(std::move(next), answer);
+}
+
+void vm_commands::pause(const vm_ptr& vm, pb::Answer& answer) {
+  if (vm->desired() == pb::DESIRED_PAUSED) return show_vm(*vm, answer);
+  if (vm->desired() != pb::DESIRED_RUNNING || vm->phase() != pb::PHASE_RUNNING)
+    return cannot(*vm, "is " + std::string{phase_name(vm->phase())} + ", not running", answer);
+  pb::Vm next = told(*vm, reason::TOLD_TO_PAUSE);
+  next.set_desired(pb::DESIRED_PAUSED);
+  store(std::move(next), answer);
+}
+
+void vm_commands::resume(const vm_ptr& vm, pb::Answer& answer) {
+  if (vm->desired() == pb::DESIRED_RUNNING) return show_vm(*vm, answer);
+  if (vm->desired() != pb::DESIRED_PAUSED)
+    return cannot(*vm, "is stopped, not paused", answer,
+                  advise(*this, vm->spec(), {"start", " starts it", "start it"}));
+  pb::Vm next = told(*vm, reason::TOLD_TO_RESUME);
+  next.set_desired(pb::DESIRED_RUNNING);
+  store(std::move(next), answer);
+}
+
+void vm_commands::remove(const vm_ptr& vm, const pb::VmAction& how, pb::Answer& answer,
+                         reason::Code why) {
+  const bool force = how.force() || (is_deleting(*vm) && vm->force_stop());
+  const bool harder = force != vm->force_stop() || (how.now() && vm->has_trashing());
+  if (is_deleting(*vm) && how.keep_disks() && !vm->keep_disks())
+    return cannot(*vm, "is being deleted with its disks", answer);
+  if (how.keep_disks() && !vm->disks().empty() && !has_real_disks(*vm, answer)) return;
+  if (is_deleting(*vm) && !harder) return show_vm(*vm, answer);
+  const bool attached_stay = level() >= attached_stay_level;
+  for (const auto& disk : vm->disks())
+    if (disk.leaving() && !is_deleting(*vm) && !how.keep_disks() && !attached_stay)
+      return cannot(*vm, "has yet to give away disk " + quote(disk.name()), answer,
+                    "`vm stop " + vm->spec().name() + "` takes it from it; --keep-disk keeps all");
+  pb::Vm next = told(*vm, why);
+  next.set_desired(pb::DESIRED_DELETED);
+  next.set_force_stop(force);
+  if (level() != 0 && !is_deleting(*vm)) next.set_keep_disks(how.keep_disks());
+  if (attached_stay && !vm->has_test())
+    for (auto& disk : *next.mutable_disks())
+      disk.set_leaving(!disk.name().empty() && !is_firmware(disk) && !is_still_an_image(disk));
+  if (how.now()) next.clear_trashing();
+  if (!is_deleting(*vm) && !vm->has_test()) decide_trashing(*this, how, next);
+  enter(next, now(), pb::PHASE_DELETING);
+  clear_verdict(next);
+  if (level() != 0) clear_why(next);
+  const bool waits = level() == 0 ? vm->node() != 0 : vms_and_nodes.is_there(node_id{vm->node()});
+  if (waits) return store(std::move(next), answer);
+  show_vm(next, answer);  // no node runs it
+  delete_vm(*this, next, {});
+}
+
+/// The reason so far, unless its node is back and cannot take it.
+reason vm_commands::why_it_waits(const pb::Vm& vm, const pb::Decision& verdict) const {
+  if (const auto unseen = unseen_copies(vm); !unseen.empty())
+    return make_reason(reason::COPY_UNSEEN, {unseen.front()});
+  for (const auto home : homes_of(vm, vms_and_nodes.inventory()))
+    for (const auto& node : verdict.rejected())
+      if (node.node() == home && vms_and_nodes.is_there(node_id{home}) && !node.why().empty())
+        return because(make_reason(reason::HOME_CANNOT, {home}), node.why(0));
+  return why_of(vm);
+}
+
+void vm_commands::place(const pb::VmPlace& request, pb::Answer& answer) {
+  const auto vm = vms_and_nodes.vm(vm_id{request.vm()});
+  if (!vm) return refuse(answer, errc::not_found, "there is no VM " + std::to_string(request.vm()));
+  if (vm->generation() != request.generation())
+    return refuse(answer, errc::conflict,
+                  vm_label(*vm) + " has generation " + std::to_string(vm->generation()) + ", not " +
+                      std::to_string(request.generation()));
+  if (!is_pending(*vm)) return cannot(*vm, "does not wait for a node", answer);
+  pb::Decision verdict;
+  pb::Vm next = *vm;
+  if (find_node(next, request.decision(), verdict)) {
+    next.set_generation(vm->generation() + 1);
+    return store(std::move(next), answer);
+  }
+  if (level() != 0) set_why(next, now(), why_it_waits(*vm, verdict));
+  verdict = in_level(std::move(verdict), level());
+  set_verdict(next, verdict);
+  vms_and_nodes.put_vm(std::move(next));
+  unplaceable(vm->spec().name(), std::move(verdict), level(), answer);
+}
+
+// ---------------------------------------------------------------- queries
+
+void query_vm(const machine::tables& t, const pb::VmRef& q, const rights& asker, pb::Answer& out) {
+  const auto tenant = tenant_or_default(q.tenant());
+  const auto vm = t.vms_and_nodes.vm(tenant, q.name());
+  if (!vm) return no_such_vm(out, tenant, q.name());
+  *out.mutable_vm() = *vm;
+  if (!asker.changes(tenant)) leave_out_secrets(*out.mutable_vm());
+  show_covers(t, asker, *out.mutable_vm());
+}
+
+void explain_vm(const machine::tables& t, const pb::VmExplain& q, pb::Answer& out) {
+  const auto tenant = tenant_or_default(q.tenant());
+  const auto vm = t.vms_and_nodes.vm(tenant, q.name());
+  if (!vm) return no_such_vm(out, tenant, q.name());
+  const auto in = without_room_for(t.vms_and_nodes.inventory(), *vm);
+  auto& decision = *out.mutable_decision();
+  if (is_about_leaving(in, *vm, q)) {
+    decision = plan_of_move(in, *vm, {});
+    decision.set_node(vm->node());
+    if (is_copied(*vm)) decision.set_copy(node_for_copy(in, *vm).value());
+    return;
+  }
+  const auto homes = homes_of(*vm, in);
+  plan_options options;
+  options.avoid = gave_up(*vm);
+  options.homes = homes;
+  options.resident = seat_of(*vm);
+  decision = plan(in, vm->spec(), options);
+  if (decision.node() == 0) fix_as_pinned(in, *vm, options.resident, decision);
+  if (vm->node() != 0) decision.set_node(vm->node());
+}
+
+}  // namespace
+
+void assign(const at_work& w, pb::Vm& vm, node_id node) {
+  check_warm_start(w, vm, node);
+  if (w.level() != 0) adopt_disks(vm);
+  vm.set_node(node.value());
+  enter(vm, w.now(), pb::PHASE_SCHEDULED);
+  vm.set_pid(0);
+  clear_why(vm);
+  clear_verdict(vm);
+  vm.clear_move_to();
+  vm.clear_runs_as();
+  vm.clear_outgrown();
+  if (w.level() == 0) return;
+  settle(vm);
+  fit_machine(w.vms_and_nodes.inventory(), vm, w.now());
+  adopt_addresses(w, vm);
+  add_copies(w.vms_and_nodes.inventory(), vm, w.time_ms);
+  withdraw_removals(w.vms_and_nodes, vm, node);
+  if (is_stand_in(vm.spec(), *w.vms_and_nodes.inventory().find(node)->facts))
+    set_why(vm, w.now(), make_reason(reason::WILL_BE_PROCESS, {node.value()}));
+}
+
+void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how, reason::Code why) {
+  pb::Answer unheard;
+  const auto without_memory = act_on_memory(w, std::make_shared<const pb::Vm>(vm), how, unheard);
+  vm_commands{w}.remove(without_memory, how, unheard, why);
+}
+
+std::string advise(const at_work& w, const pb::VmSpec& vm, const advice& what) {
+  if (w.level() < codes_level) return std::string{what.former};
+  std::string command = "vm ";
+  command += what.verb;
+  return "`" + command + " " + vm.name() + "`" + std::string{what.does};
+}
+
+void no_such_vm(pb::Answer& answer, std::string_view tenant, std::string_view name) {
+  std::string what = "there is no VM " + quote(name);
+  if (tenant != tenant_or_default({})) what += " of tenant " + quote(tenant);
+  refuse(answer, errc::not_found, std::move(what), "see `vm list`");
+}
+
+const noun& vm_noun() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun vms{
+      .commands = {{c::kVmCreateFieldNumber, 0, proposer::planned, room::asked, needs::vm_create,
+                    run<&c::vm_create, &vm_commands::create>},
+                   {c::kVmCheckFieldNumber, restored_level, proposer::client, room::not_needed,
+                    needs::vm_create, run<&c::vm_check, check_vm>},
+                   {c::kVmActionFieldNumber, 0, proposer::client, room::not_needed,
+                    needs::its_operator, run<&c::vm_action, &vm_commands::act>},
+                   {c::kVmPlaceFieldNumber, 0, proposer::node, room::not_needed, needs::a_node,
+                    run<&c::vm_place, &vm_commands::place>}},
+      .queries = {{.field = q::kVmShowFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply_as_seen<&q::vm_show, query_vm>},
+                  {.field = q::kVmExplainFieldNumber,
+                   .needs = needs::sees_vm,
+                   .answer = reply<&q::vm_explain, explain_vm>},
+                  {.field = q::kVmListFieldNumber, .needs = needs::any_role, .list = list_vms}},
+      .names = {{pb::Complete::VMS, list_vm_names}}};
+  return vms;
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,358 @@
+// See warm.hpp.
+#include "runtime/state/rules/vm/warm.hpp"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_pending.hpp"
+#include "messages/domain/vm_screen.hpp"
+#include "messages/domain/vm_warm.hpp"
+#include "messages/limits.hpp"
+#include "messages/machines.hpp"
+#include "runtime/base/text/hash_text.hpp"
+#include "runtime/base/text/names.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/state/core/reasons.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/rules/cluster/networks.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Of a node's free share. More than for a disk's image: to fetch a memory takes many warm starts.
+constexpr double worth_the_files = 0.25;
+
+const pb::Image* snapshot_called(const at_work& w, const std::string& name) {
+  const auto* image = std::get<image_table>(w.tables.all).find(name);
+  return image != nullptr && has_saved_memory(*image) ? image : nullptr;
+}
+
+bool is_of_same_tenant(const pb::VmSpec& spec, const pb::Image& image) {
+  return tenant_or_default(spec.tenant()) == tenant_of(image);
+}
+
+// ---------------------------------------------------------------- what a memory fits
+
+/// Who may log in; 0: nobody is named. Without secrets: viewers see it.
+std::uint64_t logins_of(const pb::FirstBoot& boot) {
+  if (boot.user().empty() && boot.ssh_keys().empty()) return 0;
+  std::vector<std::string> keys(boot.ssh_keys().begin(), boot.ssh_keys().end());
+  std::ranges::sort(keys);
+  std::string all = boot.user();
+  for (const auto& key : keys) all += "\n" + key;
+  return hash_text(all);
+}
+
+std::vector<std::uint64_t> disk_sizes_of(const pb::Vm& vm) {
+  std::vector<std::uint64_t> out;
+  for (const auto& disk : vm.disks())
+    if (!is_firmware(disk)) out.push_back(disk.bytes());
+  std::ranges::sort(out);
+  return out;
+}
+
+std::uint32_t firmware_number(const pb::VmSpec& spec) {
+  return static_cast<std::uint32_t>(is_uefi(spec) ? spec.firmware() : pb::FIRMWARE_BIOS);
+}
+
+/// The flags in which the VM is not what the memory was saved of, as WARM_SPEC_DIFFERS; or nothing.
+reason differences(const pb::Vm& vm, const pb::SavedMemory& memory, bool itself) {
+  const auto& spec = vm.spec();
+  auto out = make_reason(reason::WARM_SPEC_DIFFERS);
+  const auto unless = [&](bool same, const char* flag) {
+    if (!same) out.add_names(flag);
+  };
+  unless(spec.vcpus() == memory.vcpus(), "--vcpus");
+  unless(spec.memory_bytes() == memory.memory_bytes(), "--memory");
+  unless(spec.cpu() == memory.cpu(), "--cpu");
+  const auto sizes = disk_sizes_of(vm);
+  unless(std::ranges::equal(sizes, memory.disk_bytes()),
+         std::cmp_equal(sizes.size(), memory.disk_bytes_size()) ? "--disk" : "its disks");
+  unless(spec.qemu().kernel() == memory.kernel(), "--kernel");
+  unless(spec.qemu().initrd() == memory.initrd(), "--initrd");
+  unless(spec.qemu().append() == memory.append(), "--append");
+  unless(firmware_number(spec) == memory.firmware(), "--firmware");
+  unless(has_screen(spec) == memory.screen(), "--screen");
+  unless(spec.watchdog() == memory.watchdog(), "--watchdog");
+  unless(spec.returns_memory() == memory.returns_memory(), "--return-memory");
+  unless(std::ranges::equal(spec.cdroms(), memory.cdroms()), "--cdrom");
+  unless(spec.devices().empty(), "--device");
+  unless(!spec.tpm(), "--tpm");
+  // A card on a bridge, which has no address of the cluster's, is not told an MTU.
+  unless(std::ranges::equal(vm.nics(), memory.addresses(),
+                            [](const pb::Nic& nic, const std::string& saved) {
+                              return nic.address().empty() == saved.empty();
+                            }),
+         "--network");
+  if (itself && vm.nics_size() == memory.networks_size()) {  // nobody tells its guest of others
+    unless(std::ranges::equal(vm.nics(), memory.addresses(), {}, &pb::Nic::address), "--ip");
+    unless(std::ranges::equal(vm.nics(), memory.macs(), {}, &pb::Nic::mac), "--mac");
+  }
+  // Only a boot gives these to a guest.
+  const auto& boot = spec.first_boot();
+  const auto logins = logins_of(boot);
+  unless(itself || logins == 0 || logins == memory.logins(), "--user or --ssh-key");
+  unless(itself || boot.password_hash().empty(), "--password-hash");
+  unless(itself || boot.user_data().empty(), "--user-data");
+  unless(memory.first_boot() || boot.hostname().empty(), "--hostname");
+  return out.names().empty() ? reason{} : out;
+}
+
+/// What keeps the node from running that memory; or nothing.
+reason why_not_on(const pb::Node& node, const pb::SavedMemory& memory) {
+  const auto has = [](const auto& names, const std::string& name) {
+    return std::ranges::find(names, name) != names.end();
+  };
+  const auto other = [&](std::string_view what, std::string_view saved, std::string_view here) {
+    return make_reason(reason::WARM_HOST_DIFFERS, {node.id()}, {what, saved, here});
+  };
+  const auto& offer = node.qemu();
+  const auto& machine = memory.machine();
+  if (!memory.accelerator().empty() && node.accelerator() != memory.accelerator())
+    return other("accelerator", memory.accelerator(), node.accelerator());
+  if (!memory.qemu().empty() && offer.version() != memory.qemu())
+    return other("QEMU", memory.qemu(), offer.version());
+  if (!machine.cpu().empty() &&
+      (!has(offer.cpus(), machine.cpu()) || offer.address_bits() < machine.address_bits()))
+    return other("processor", machine.cpu(), {});
+  const bool has_version = !machine.type().empty() && machine.type() != microvm_type;
+  if (has_version && !has(offer.types(), machine.type()))
+    return other("machine", machine.type(), {});
+  return {};
+}
+
+// ---------------------------------------------------------------- the plan
+
+/// Only a plan needs more.
+void end_plan(pb::WarmStart& start, pb::WarmStart::Step step) {
+  start.set_step(step);
+  start.clear_memory();
+  start.clear_ram();
+  start.clear_devices();
+  start.clear_bases();
+}
+
+void go_cold(pb::Vm& vm, const moment& now, const reason& why) {
+  auto& start = *vm.mutable_warm();
+  end_plan(start, pb::WarmStart::COLD);
+  *start.mutable_why() = why;
+  note(vm, now, because(make_reason(reason::BEGINS_COLD, {}, {start.image()}), why));
+}
+
+reason not_copied(const pb::SavedMemory& memory) {
+  return because(make_reason(reason::WARM_NOT_COPIED), memory.unprepared());
+}
+
+void refuse_copy(const at_work& w, const pb::Image& image, pb::Answer& answer) {
+  refuse(
+      answer, errc::unsupported,
+      "snapshot " + quote(image.name()) + ": " + words::say(not_copied(image.memory()), w.level()),
+      "--cold boots a clone of its disks; or start qemu-guest-agent in VM " + image.source().vm() +
+          ", and take the snapshot again");
+}
+
+/// No guest has written to them, as far as anybody can have heard. Files on another node may have
+/// been written without that, so they count as used; those on `node` are for that node to judge.
+bool has_fresh_disks(const pb::Vm& vm, node_id node) {
+  const auto is_fresh = [&](const pb::Disk& disk) {
+    return disk.format().empty() && (disk.copies().empty() || vm.node() == node.value());
+  };
+  return std::ranges::all_of(vm.disks(), is_fresh) &&
+         std::ranges::equal(vm.disks(), vm.warm().bases(), {}, &pb::Disk::base);
+}
+
+reason why_not_now(const at_work& w, const pb::Vm& vm, node_id node) {
+  const auto& start = vm.warm();
+  const auto* image = snapshot_called(w, start.image());
+  if (image == nullptr || image->memory_files(ram_file).hash() != start.ram())
+    return make_reason(reason::WARM_IS_GONE);
+  if (auto why = differences(as_it_starts(vm), start.memory(), start.itself());
+      why.code() != reason::NOTHING)
+    return why;
+  if (!has_fresh_disks(vm, node)) return make_reason(reason::WARM_DISK_USED);
+  return why_not_on(*w.vms_and_nodes.inventory().find(node)->facts, start.memory());
+}
+
+}  // namespace
+
+bool describe_memory(const at_work& w, pb::Image& image, pb::Answer& answer) {
+  if (w.level() < warm_level || (!image.has_memory() && image.memory_files().empty())) return true;
+  const auto is_file = [](const pb::ImageFile& f) {
+    return f.hash().size() == sha256::bytes && f.bytes() != 0;
+  };
+  if (!has_saved_memory(image) || !image.has_source() || image.passing() ||
+      !std::ranges::all_of(image.memory_files(), is_file)) {
+    refuse(answer, errc::invalid_argument,
+           "the memory of " + quote(image.name()) + " has no files, or unusable ones");
+    return false;
+  }
+  const auto vm = w.vms_and_nodes.vm(vm_id{image.source().vm_id()});
+  if (!vm) {
+    refuse(answer, errc::conflict,
+           "VM " + quote(image.source().vm()) + " was deleted while its memory was saved");
+    return false;
+  }
+  const auto& spec = vm->spec();
+  auto& memory = *image.mutable_memory();
+  if (memory.has_unprepared()) *memory.mutable_unprepared() = as_reported(memory.unprepared());
+  std::vector<std::uint64_t> sizes;
+  for (const auto& file : image.files())
+    if (!is_firmware(file)) sizes.push_back(file.disk_bytes());
+  std::ranges::sort(sizes);
+  memory.mutable_disk_bytes()->Assign(sizes.begin(), sizes.end());
+  memory.clear_networks();
+  memory.clear_macs();
+  memory.clear_addresses();
+  for (const auto& nic : vm->nics()) {
+    memory.add_networks(nic.network());
+    memory.add_macs(nic.mac());
+    memory.add_addresses(nic.address());
+  }
+  *memory.mutable_cdroms() = spec.cdroms();
+  memory.set_screen(has_screen(spec));
+  memory.set_watchdog(spec.watchdog());
+  memory.set_returns_memory(spec.returns_memory());
+  memory.set_cpu(spec.cpu());
+  memory.set_copies(spec.copies());
+  memory.set_kernel(spec.qemu().kernel());
+  memory.set_initrd(spec.qemu().initrd());
+  memory.set_append(spec.qemu().append());
+  memory.set_firmware(firmware_number(spec));
+  memory.set_first_boot(spec.has_first_boot());
+  memory.set_logins(logins_of(spec.first_boot()));
+  return true;
+}
+
+std::vector<pb::NicSpec> cards_of(const pb::VmSpec& spec, const pb::Image* image) {
+  std::vector<pb::NicSpec> cards(spec.nics().begin(), spec.nics().end());
+  if (image == nullptr || !has_saved_memory(*image) || !is_of_same_tenant(spec, *image) ||
+      std::ranges::any_of(cards, [](const pb::NicSpec& card) { return !card.network().empty(); }))
+    return cards;
+  const auto& networks = image->memory().networks();
+  if (networks.size() == 1 && networks[0] == default_network) return cards;
+  for (std::size_t n = 0; const auto& network : networks) {
+    if (n == cards.size()) cards.emplace_back();
+    cards[n++].set_network(network);
+  }
+  return cards;
+}
+
+void take_template(const at_work& w, pb::VmSpec& spec, const pb::Image& image) {
+  if (w.level() < warm_level || !has_saved_memory(image)) return;
+  const auto& memory = image.memory();
+  if (spec.vcpus() == 0) spec.set_vcpus(memory.vcpus());
+  if (spec.memory_bytes() == 0) spec.set_memory_bytes(memory.memory_bytes());
+  if (spec.cpu().empty()) spec.set_cpu(memory.cpu());
+  if (spec.copies() == 0) spec.set_copies(memory.copies());
+  if (!spec.has_screen() && may_have_screen(spec)) spec.set_screen(memory.screen());
+  if (memory.watchdog()) spec.set_watchdog(true);
+  if (memory.returns_memory()) spec.set_returns_memory(true);
+  if (spec.cdroms().empty() && is_of_same_tenant(spec, image))
+    *spec.mutable_cdroms() = memory.cdroms();
+  const auto cards = cards_of(spec, &image);
+  spec.mutable_nics()->Assign(cards.begin(), cards.end());
+}
+
+bool plan_warm_start(const at_work& w, pb::Vm& vm, const pb::Image& image, warmth wanted,
+                     pb::Answer& answer) {
+  if (w.level() < warm_level) return true;
+  vm.clear_warm();
+  if (!has_saved_memory(image)) return true;
+  const auto& memory = image.memory();
+  auto& start = *vm.mutable_warm();
+  start.set_image(image.name());
+  start.set_itself(vm.id() == image.source().vm_id());
+  start.set_planned_index(w.applied.value());
+  auto why = wanted == warmth::cold                 ? make_reason(reason::WARM_NOT_WANTED)
+             : !is_of_same_tenant(vm.spec(), image) ? make_reason(reason::WARM_OF_OTHER_TENANT)
+                                                    : differences(vm, memory, start.itself());
+  if (why.code() == reason::NOTHING && !start.itself() && !memory.prepared()) {
+    if (vm.id() == 0) {
+      refuse_copy(w, image, answer);
+      return false;
+    }
+    why = not_copied(memory);
+  }
+  if (why.code() != reason::NOTHING) {
+    go_cold(vm, w.now(), why);
+    return true;
+  }
+  *start.mutable_memory() = memory;
+  start.set_ram(image.memory_files(ram_file).hash());
+  start.set_devices(image.memory_files(devices_file).hash());
+  for (const auto& disk : vm.disks()) start.add_bases(disk.base());
+  // An empty seed would be one more drive than its guest has.
+  if (!memory.first_boot() && vm.spec().first_boot().ByteSizeLong() == 0)
+    vm.mutable_spec()->clear_first_boot();
+  if (vm.has_machine()) {
+    auto& machine = *vm.mutable_machine();
+    machine.set_cpu(memory.machine().cpu());
+    machine.set_address_bits(memory.machine().address_bits());
+    if (memory.machine().type() != microvm_type) machine.set_type(memory.machine().type());
+  }
+  return true;
+}
+
+void check_warm_start(const at_work& w, pb::Vm& vm, node_id node) {
+  if (w.level() < warm_level || !is_to_start_warm(vm)) return;
+  const auto why = why_not_now(w, vm, node);
+  if (why.code() == reason::NOTHING) return;
+  // As every clone that boots, it needs a seed to become a machine of its own.
+  if (!vm.warm().itself()) vm.mutable_spec()->mutable_first_boot();
+  go_cold(vm, w.now(), why);
+}
+
+node_id with_memory(const at_work& w, const pb::Vm& vm, const pb::Decision& decision,
+                    const plan_options& options) {
+  const auto strategy = vm.spec().placement().strategy();
+  const auto* image = is_to_start_warm(vm) ? snapshot_called(w, vm.warm().image()) : nullptr;
+  if (image == nullptr || !options.homes.empty() || decision.candidates().empty() ||
+      strategy == pb::STRATEGY_ROUND_ROBIN || strategy == pb::STRATEGY_MANUAL)
+    return {};
+  const auto& in = w.vms_and_nodes.inventory();
+  const auto& holders = image->memory_files(ram_file).nodes();
+  // Below 0 are nodes that its owner wants it kept from.
+  const auto top = decision.candidates(0).score();
+  const auto wanted = top >= 0 ? 0.0 : top - worth_the_files;
+  const pb::NodeScore* best = nullptr;
+  for (const auto& c : decision.candidates()) {
+    const node_id node{c.node()};
+    if (c.score() < wanted || (best != nullptr && c.score() < best->score() - worth_the_files))
+      break;
+    if (!fits(in, vm.spec(), node, options) ||
+        why_not_on(*in.find(node)->facts, vm.warm().memory()).code() != reason::NOTHING)
+      continue;
+    if (std::ranges::find(holders, c.node()) != holders.end()) return node;
+    if (best == nullptr) best = &c;
+  }
+  return best == nullptr ? node_id{} : node_id{best->node()};
+}
+
+bool hear_of_warm_start(const at_work& w, const pb::Vm& vm, const pb::VmReport::One& one) {
+  if (w.level() < warm_level || !is_to_start_warm(vm)) return false;
+  const bool is_about_it =
+      one.has_warm() && one.warm().planned_index() == vm.warm().planned_index();
+  const bool has_run =
+      one.phase() == pb::PHASE_RUNNING || one.phase() == pb::PHASE_PAUSED || one.finished();
+  const bool is_cold = is_about_it && !one.warm().warm();
+  // A guest that has been loaded may still fail to become a machine of its own.
+  if (!is_cold && !has_run) return false;
+  pb::Vm next = vm;
+  if (is_about_it && !is_cold) {
+    end_plan(*next.mutable_warm(), pb::WarmStart::WARM);
+    note(next, w.now(),
+         make_reason(reason::BEGAN_WARM, {vm.warm().itself() ? 1U : 0U}, {vm.warm().image()}));
+  } else {
+    const bool has_why = is_cold && one.warm().why().code() != reason::NOTHING;
+    go_cold(next, w.now(),
+            has_why ? as_reported(one.warm().why()) : make_reason(reason::WARM_NOT_TRIED));
+  }
+  w.vms_and_nodes.put_vm(std::move(next));
+  return true;
+}
+
+}  // namespace blixard::state

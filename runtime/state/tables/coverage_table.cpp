@@ -1,0 +1,84 @@
+// See coverage_table.hpp.
+#include "runtime/state/tables/coverage_table.hpp"
+
+#include <algorithm>
+#include <limits>
+
+#include "runtime/state/rules/cluster/tasks.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// By its last good run a VM whose target hangs would be the first of its node each night.
+cover_table::place turn_of_cover(const pb::Cover& row) {
+  constexpr auto behind_all = std::numeric_limits<std::int64_t>::max() / 2;
+  if (row.failure().code() != pb::Why::RUN_OVERDUE) return {row.good_ms(), row.key()};
+  return {behind_all + std::min(row.failed_ms(), behind_all), row.key()};
+}
+
+}  // namespace
+
+std::string cover_key(std::string_view policy, std::uint64_t vm) {
+  return std::string{policy} + '/' + task_key(vm);
+}
+
+pb::Cover::Standing standing_of(const pb::Cover& row) noexcept {
+  if (row.late_ms() != 0) return pb::Cover::LATE;
+  if (row.has_failure()) return pb::Cover::FAILING;
+  return row.good_id() == 0 ? pb::Cover::NEVER : pb::Cover::GOOD;
+}
+
+bool is_troubled(const pb::Cover& row) noexcept {
+  return standing_of(row) >= pb::Cover::FAILING || row.test().verdict() == pb::BackupTest::FAILED;
+}
+
+void cover_table::put(pb::Cover row) {
+  if (const auto* old = rows_.find(row.key())) count(*old, false);
+  count(row, true);
+  rows_.put(std::move(row));
+}
+
+void cover_table::erase(const std::string& key) {
+  if (const auto* old = rows_.find(key)) count(*old, false);
+  rows_.erase(key);
+}
+
+const cover_table::tally& cover_table::of(std::string_view policy) const {
+  static const tally none;
+  const auto it = tallies_.find(policy);
+  return it == tallies_.end() ? none : it->second;
+}
+
+restored cover_table::restore(const pb::SnapshotRecord& record) {
+  const auto outcome = rows_.restore(record);
+  if (outcome == restored::yes) count(record.cover(), true);
+  return outcome;
+}
+
+void cover_table::count(const pb::Cover& row, bool is_there) {
+  const auto enter = [is_there](auto& set, const auto& item) {
+    if (is_there)
+      set.insert(item);
+    else
+      set.erase(item);
+  };
+  const bool wants_run = row.owed() || row.asked() != 0;
+  if (wants_run || row.test_owed()) enter(line_, turn_of_cover(row));
+  if (row.vm_id() == 0) return;
+
+  const auto changed = [is_there](std::uint64_t n, bool counts) {
+    return !counts ? n : is_there ? n + 1 : n - 1;
+  };
+  auto& [n, troubled] = tallies_[row.policy()];
+  const auto standing = standing_of(row);
+  n.set_never(changed(n.never(), standing == pb::Cover::NEVER));
+  n.set_good(changed(n.good(), standing == pb::Cover::GOOD));
+  n.set_failing(changed(n.failing(), standing == pb::Cover::FAILING));
+  n.set_late(changed(n.late(), standing == pb::Cover::LATE));
+  n.set_failed_tests(changed(n.failed_tests(), row.test().verdict() == pb::BackupTest::FAILED));
+  n.set_owed(changed(n.owed(), wants_run));
+  if (is_troubled(row)) enter(troubled, row.key());
+  if (n.never() + n.good() + n.failing() + n.late() == 0) tallies_.erase(row.policy());
+}
+
+}  // namespace blixard::state

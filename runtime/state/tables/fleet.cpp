@@ -1,0 +1,505 @@
+// See fleet.hpp.
+#include "runtime/state/tables/fleet.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <tuple>
+
+#include "messages/check.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/faults/injected_bugs.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/migration_state.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/data/files.hpp"
+#include "runtime/state/rules/data/verify.hpp"
+#include "runtime/state/rules/vm/jobs.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+
+const noun& set_noun();  // vm_set.cpp
+
+namespace {
+
+static_assert(node_state_count == pb::NodeState_ARRAYSIZE);
+
+std::size_t phase_of(const pb::Vm& vm) noexcept { return static_cast<std::size_t>(vm.phase()); }
+
+std::string group_of(const pb::Vm& vm) {
+  const auto& group = vm.spec().placement().anti_affinity_group();
+  return group.empty() ? std::string{} : group_name(vm.spec().tenant(), group);
+}
+
+/// What stopped VMs hold of a node that is away is nothing that its absence leaves to others.
+bool is_in_sums(const node_usage& n) noexcept {
+  return n.facts->state() != pb::NODE_DOWN && n.facts->state() != pb::NODE_LEFT;
+}
+
+/// Nodes that have a copy of its disk and keep no place for it: they give the disk's space alone.
+std::vector<node_id> copies_beside_seat(const pb::Vm& vm) {
+  std::vector<node_id> out;
+  if (vm.disks().empty()) return out;
+  const node_id seat = seat_of(vm);
+  for (const auto& copy : vm.disks(0).copies())
+    if (node_id{copy.node()} != seat) out.emplace_back(copy.node());
+  return out;
+}
+
+/// The node that keeps room for it because it moves there (from level 2 on); the space of its disk
+/// is that of a copy.
+node_id awaited_on(const pb::Vm& vm) noexcept {
+  return node_id{vm.has_move() && vm.move_to() != vm.node() ? vm.move_to() : 0};
+}
+
+/// What it takes: where its spec was changed since its start, the larger of both.
+resources needs_of_vm(const pb::Vm& vm) noexcept {
+  auto out = needs_of(vm.spec());
+  if (!vm.has_runs_as()) return out;
+  out.vcpus = std::max<std::uint64_t>(out.vcpus, vm.runs_as().vcpus());
+  out.memory_bytes = std::max(out.memory_bytes, vm.runs_as().memory_bytes());
+  return out;
+}
+
+/// The same, of its node: one that has outgrown it goes on as it was there.
+resources needs_here(const pb::Vm& vm) noexcept {
+  if (!vm.outgrown()) return needs_of_vm(vm);
+  return {vm.runs_as().vcpus(), vm.runs_as().memory_bytes(), disk_bytes_of(vm.spec())};
+}
+
+/// Of its host, ascending: those that it has had since its start, too.
+std::set<std::uint32_t> ports_of(const pb::Vm& vm) {
+  std::set<std::uint32_t> out;
+  for (const auto& p : vm.runs_as().ports()) out.insert(p.host());
+  if (!vm.outgrown())
+    for (const auto& p : vm.spec().ports()) out.insert(p.host());
+  return out;
+}
+
+template <class Count>
+void add_to_count(Count& n, int by) {
+  if (by < 0) CHECK_GT(n, Count{0});
+  n = static_cast<Count>(by < 0 ? n - 1 : n + 1);
+}
+
+}  // namespace
+
+resources needs_of(const pb::VmSpec& spec) noexcept {
+  return {spec.vcpus(), spec.memory_bytes(), disk_bytes_of(spec)};
+}
+
+bool is_pending(const pb::Vm& vm) noexcept {
+  return vm.node() == 0 && vm.phase() == pb::PHASE_PENDING;
+}
+
+hash128 fleet::hash(const pb::Vm& vm) {
+  return hash_of(object_kind::vm, vm.id(), vm.SerializeAsString());
+}
+
+hash128 fleet::hash(const node_usage& node) {
+  const std::array<std::uint64_t, 3> a{node.allocated.vcpus, node.allocated.memory_bytes,
+                                       node.allocated.disk_bytes};
+  hash128 h = node.facts_hash;
+  h += hash_of(object_kind::node, node.id.value(),
+               {reinterpret_cast<const char*>(a.data()), sizeof a});
+  return h;
+}
+
+hash128 fleet::hash(const pb::Node& facts) {
+  return hash_of(object_kind::node, facts.id(), facts.SerializeAsString());
+}
+
+vm_ptr fleet::vm(vm_id id) const {
+  const auto* i = vms_.find(id);
+  return i == nullptr ? nullptr : i->vm;
+}
+
+vm_ptr fleet::vm(std::string_view tenant, std::string_view name) const {
+  const auto* known = names_.find(vm_name{tenant, name});
+  return known == nullptr ? nullptr : *known;
+}
+
+vm_ptr fleet::owner_of(std::string_view file_id) const {
+  return vm(by<disk_index>().with_files(file_id));
+}
+
+node_ptr fleet::node(node_id id) const {
+  const auto* n = inventory_.find(id);
+  return n == nullptr ? nullptr : n->facts;
+}
+
+vm_ptr fleet::vm_with_disk(std::string_view tenant, std::string_view name) const {
+  if (const auto id = by<disk_index>().with_attached(disk_key(tenant, name))) return vm(id);
+  auto owner = vm(tenant, name);
+  return owner && has_own_disk(*owner) ? owner : nullptr;
+}
+
+const pb::NamedDisk* fleet::loose_disk_of(std::string_view file_id) const {
+  const auto it = disk_files_.find(std::string{file_id});
+  return it == disk_files_.end() ? nullptr : disks_.find(it->second);
+}
+
+std::shared_ptr<const state::inventory> fleet::publish() const {
+  if (!published_) published_ = std::make_shared<const state::inventory>(inventory_);
+  return published_;
+}
+
+void fleet::moved(bool placement) {
+  published_ = nullptr;
+  inventory_.summary_version = index_;
+  if (placement) inventory_.version = index_;
+  if (changes_ == nullptr) return;
+  changes_->summary = true;
+  changes_->inventory = changes_->inventory || placement;
+}
+
+void fleet::note(vm_id id) {
+  if (changes_ != nullptr) changes_->vms.push_back(id);
+}
+
+void fleet::note(node_id id) {
+  if (changes_ != nullptr) changes_->nodes.push_back(id);
+}
+
+/// Each stay of a VM on a node has a number of its own, so that a run of an earlier one is told
+/// from it (pb::Vm.placed_index). Who gives a node back what it has still says the number itself.
+void fleet::number_stay(const pb::Vm* old, pb::Vm& now) const {
+  if (inventory_.level < give_back_level) return;
+  const auto known = old == nullptr ? 0 : old->placed_index();
+  const bool moved = (old == nullptr ? 0 : old->node()) != now.node();
+  if (now.node() == 0)
+    now.clear_placed_index();
+  else if (now.placed_index() == 0 || (moved && now.placed_index() == known))
+    now.set_placed_index(planted(bug::stay_keeps_its_number) ? 1 : index_.value());
+  if (now.node() != 0) now.clear_left_behind();
+}
+
+void fleet::put_vm(pb::Vm vm) {
+  const vm_id id{vm.id()};
+  const vm_item* known = vms_.find(id);
+  const vm_ptr old = known == nullptr ? nullptr : known->vm;
+  number_stay(old.get(), vm);
+  follow_move(old.get(), vm);
+  auto now = std::make_shared<const pb::Vm>(std::move(vm));
+  if (known != nullptr) {
+    sum_ -= known->hash;
+    vm_bytes_ -= known->bytes;
+  }
+  const vm_item item{id, now, hash(*now), now->ByteSizeLong()};
+  sum_ += item.hash;
+  vm_bytes_ += item.bytes;
+  vms_.put(item);
+  names_.put(now);
+  note(id);
+  if (changes_ != nullptr && !now->events().empty() &&
+      now->events().rbegin()->index() == index_.value())
+    replaced_.vms.push_back({old, now});
+  index(old.get(), now.get());
+  const bool same_needs = old && needs_of_vm(*old) == needs_of_vm(*now) &&
+                          needs_here(*old) == needs_here(*now) &&
+                          ports_of(*old) == ports_of(*now) && group_of(*old) == group_of(*now) &&
+                          std::ranges::equal(old->spec().devices(), now->spec().devices());
+  if (!same_needs) {
+    if (old) charge_tenant(old->spec().tenant(), 1, needs_of_vm(*old), sign::minus);
+    charge_tenant(now->spec().tenant(), 1, needs_of_vm(*now), sign::plus);
+  }
+
+  const bool same_place = old && seat_of(*old) == seat_of(*now) &&
+                          awaited_on(*old) == awaited_on(*now) &&
+                          copies_beside_seat(*old) == copies_beside_seat(*now);
+  if (same_place && same_needs && old->node() == now->node() && old->phase() == now->phase())
+    return;
+  if (!same_place || !same_needs) {
+    if (old) remember(*old);
+    remember(*now);
+  }
+  if (old) charge(*old, sign::minus);
+  charge(*now, sign::plus);
+  moved(!same_place || !same_needs);
+}
+
+void fleet::count_as(const pb::Vm& old, const pb::Vm& now) {
+  charge(old, sign::minus);
+  charge(now, sign::plus);
+}
+
+void fleet::index(const pb::Vm* old, const pb::Vm* now) {
+  std::apply([&](auto&... each) { (each.update(old, now), ...); }, indexes_);
+}
+
+void fleet::note(const std::string& disk) {
+  if (changes_ != nullptr) changes_->disks.push_back(disk);
+}
+
+void fleet::put_disk(pb::NamedDisk disk) {
+  remove_disk(disk.key());
+  charge(disk, sign::plus);
+  note(disk.key());
+  disk_files_.emplace(disk.disk().id(), disk.key());
+  disks_.put(std::move(disk));
+}
+
+void fleet::remove_disk(const std::string& key) {
+  const auto* old = disks_.find(key);
+  if (old == nullptr) return;
+  note(key);
+  charge(*old, sign::minus);
+  disk_files_.erase(old->disk().id());
+  disks_.erase(key);
+}
+
+void fleet::remove_vm(vm_id id) {
+  vm_item gone;
+  CHECK(vms_.erase(id, &gone));
+  sum_ -= gone.hash;
+  vm_bytes_ -= gone.bytes;
+  index(gone.vm.get(), nullptr);
+  charge_tenant(gone.vm->spec().tenant(), 1, needs_of_vm(*gone.vm), sign::minus);
+  remember(*gone.vm);
+  charge(*gone.vm, sign::minus);
+  names_.erase(vm_name_order::key_of(gone.vm));
+  if (changes_ != nullptr) replaced_.vms.push_back({gone.vm, nullptr});
+  note(id);
+  moved(seat_of(*gone.vm) || !copies_beside_seat(*gone.vm).empty());
+}
+
+/// Its nodes, before it comes or goes.
+void fleet::remember(const pb::Vm& vm) {
+  if (const auto seat = seat_of(vm)) inventory_.remember(seat, index_, group_of(vm));
+  if (const auto target = awaited_on(vm)) inventory_.remember(target, index_, group_of(vm));
+  for (const auto node : copies_beside_seat(vm)) inventory_.remember(node, index_);
+}
+
+void fleet::charge(const pb::Vm& vm, sign s) {
+  const int by = static_cast<int>(s);
+  add_to_count(inventory_.sums.vms[phase_of(vm)], by);
+  for (const auto node : copies_beside_seat(vm))
+    charge_node(node, {0, 0, disk_bytes_of(vm.spec())}, s, nullptr);
+  if (const auto target = awaited_on(vm)) {
+    const auto needs = needs_here(vm);
+    charge_node(target, {needs.vcpus, needs.memory_bytes, 0}, s, nullptr);
+    charge_group(vm, target, s);
+  }
+  const auto seat = seat_of(vm);
+  if (!seat) return;
+  charge_node(seat, needs_here(vm), s, &vm);
+  charge_group(vm, seat, s);
+}
+
+/// It takes its place on the nodes that have it.
+void fleet::charge(const pb::NamedDisk& disk, sign s) {
+  const resources takes{0, 0, disk.disk().bytes()};
+  charge_tenant(tenant_of_disk(disk), 0, takes, s);
+  for (const auto& c : disk.disk().copies()) {
+    inventory_.remember(node_id{c.node()}, index_);
+    charge_node(node_id{c.node()}, takes, s, nullptr);
+  }
+  moved(!disk.disk().copies().empty());
+}
+
+void fleet::charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes,
+                          sign s) {
+  const auto* known = tenants_.find(std::string_view{name});
+  tenant_use now = known == nullptr ? tenant_use{name, 0, {}} : *known;
+  if (s == sign::plus) {
+    now.vms += vms;
+    now.takes += takes;
+  } else {
+    CHECK_GE(now.vms, vms);
+    now.vms -= vms;
+    now.takes -= takes;
+  }
+  if (now.vms == 0 && now.takes == resources{})
+    tenants_.erase(std::string_view{name});
+  else
+    tenants_.put(std::move(now));
+}
+
+void fleet::charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated) {
+  const auto* n = inventory_.find(where);
+  CHECK(n != nullptr);
+  node_usage now = *n;
+  if (s == sign::plus) {
+    now.allocated += needs;
+    if (is_in_sums(*n)) inventory_.sums.allocated += needs;
+  } else {
+    now.allocated -= needs;
+    if (is_in_sums(*n)) inventory_.sums.allocated -= needs;
+  }
+  if (seated != nullptr) add_to_count(now.vms[phase_of(*seated)], static_cast<int>(s));
+  replace_usage(*n, std::move(now));
+}
+
+void fleet::charge_group(const pb::Vm& vm, node_id where, sign s) {
+  std::vector<std::string> groups;
+  if (auto group = group_of(vm); !group.empty()) groups.push_back(std::move(group));
+  for (const auto port : ports_of(vm)) groups.push_back(port_name(port));
+  for (const auto& device : vm.spec().devices()) groups.push_back(device_name(device));
+  for (const auto& group : groups) {
+    group_usage now{group, where, inventory_.group_count(group, where)};
+    add_to_count(now.vms, static_cast<int>(s));
+    if (now.vms == 0)
+      inventory_.groups.erase(group_probe{group, where});
+    else
+      inventory_.groups.put(std::move(now));
+  }
+}
+
+void fleet::replace_usage(const node_usage& old, node_usage now) {
+  sum_ -= hash(old);
+  sum_ += hash(now);
+  inventory_.nodes.put(std::move(now));
+}
+
+void fleet::count_node(const node_usage& n, sign s) {
+  const auto state = n.facts->state();
+  add_to_count(inventory_.sums.nodes_by_state[static_cast<std::size_t>(state)],
+               static_cast<int>(s));
+  if (is_in_sums(n) && s == sign::plus) inventory_.sums.allocated += n.allocated;
+  if (is_in_sums(n) && s == sign::minus) inventory_.sums.allocated -= n.allocated;
+  if (state == pb::NODE_LEFT) return;
+  if (n.facts->removed()) return add_to_count(inventory_.sums.nodes_leaving, static_cast<int>(s));
+  add_to_count(inventory_.sums.nodes, static_cast<int>(s));
+  if (!is_healthy(*n.facts)) return;
+  add_to_count(inventory_.sums.nodes_healthy, static_cast<int>(s));
+  if (s == sign::plus)
+    inventory_.sums.capacity += n.capacity;
+  else
+    inventory_.sums.capacity -= n.capacity;
+}
+
+void fleet::put_node(pb::Node node) {
+  const node_id id{node.id()};
+  node.clear_allocated();
+  if (node.has_drain())
+    drains_.insert(id);
+  else
+    drains_.erase(id);
+  inventory_.remember(id, index_);
+  node_usage now;
+  if (const auto* old = inventory_.find(id)) {
+    now = *old;
+    count_node(*old, sign::minus);
+    sum_ -= hash(*old);
+  }
+  now.id = id;
+  now.capacity = from_proto(node.capacity());
+  auto before = std::exchange(now.facts, std::make_shared<const pb::Node>(std::move(node)));
+  if (changes_ != nullptr) replaced_.nodes.push_back({std::move(before), now.facts});
+  now.facts_hash = hash(*now.facts);
+  count_node(now, sign::plus);
+  sum_ += hash(now);
+  inventory_.nodes.put(std::move(now));
+  note(id);
+  moved(true);
+}
+
+void fleet::note_round_robin(node_id chosen) {
+  inventory_.round_robin = chosen;
+  moved(true);
+}
+
+void fleet::set_level(std::uint32_t level) {
+  inventory_.level = level;
+  // What a node was under the rules before says nothing about a plan under these.
+  inventory_.recent = recent_changes{index_};
+  moved(true);
+}
+
+bool fleet::restore_node(pb::Node node) {
+  if (node.id() == 0 || inventory_.find(node_id{node.id()}) != nullptr ||
+      !pb::NodeState_IsValid(node.state()))
+    return false;
+  put_node(std::move(node));
+  return true;
+}
+
+bool fleet::restore_vm(pb::Vm vm) {
+  const auto& spec = vm.spec();
+  if (vm.id() == 0 || vms_.find(vm_id{vm.id()}) != nullptr || !pb::Phase_IsValid(vm.phase()))
+    return false;
+  if (const auto seat = seat_of(vm); seat && inventory_.find(seat) == nullptr) return false;
+  if (const auto to = awaited_on(vm); to && inventory_.find(to) == nullptr) return false;
+  for (const auto node : copies_beside_seat(vm))
+    if (inventory_.find(node) == nullptr) return false;
+  if (names_.find(vm_name{spec.tenant(), spec.name()}) != nullptr) return false;
+  put_vm(std::move(vm));
+  return true;
+}
+
+bool fleet::restore_disk(const pb::NamedDisk& disk) {
+  const bool known_nodes = std::ranges::all_of(disk.disk().copies(), [&](const auto& c) {
+    return inventory_.find(node_id{c.node()}) != nullptr;
+  });
+  if (!known_nodes || disks_.find(disk.key()) != nullptr) return false;
+  put_disk(disk);
+  return true;
+}
+
+void fleet::restore_versions(log_index version, log_index summary_version, node_id round_robin) {
+  inventory_.version = version;
+  inventory_.summary_version = summary_version;
+  inventory_.round_robin = round_robin;
+  inventory_.recent = recent_changes{version};
+  published_ = nullptr;
+}
+
+bool fleet::is_there(node_id node) const {
+  const auto* known = inventory_.find(node);
+  return known != nullptr && is_healthy(*known->facts);
+}
+
+// ---------------------------------------------------------------- as a table
+
+void fleet_copy::write(record_writer& out) const {
+  pb::SnapshotRecord record;
+  inventory.nodes.for_each_from(node_id{}, [&](const node_usage& n) {
+    write_node(n, *record.mutable_node());
+    return out.add(record);
+  });
+  vms.for_each_from(vm_id{}, [&](const vm_item& i) {
+    *record.mutable_vm() = *i.vm;
+    return out.add(record);
+  });
+  disks.write(out);
+}
+
+void fleet_copy::let_go(const std::function<void()>& between) {
+  disks.let_go(between);
+  vms.let_go(between);
+  inventory.nodes.let_go(between);
+  inventory.groups.let_go(between);
+}
+
+restored fleet::restore(const pb::SnapshotRecord& record) {
+  if (!record.has_vm() && !record.has_node() && !record.has_disk()) return restored::others;
+  const bool fits = record.has_vm()     ? restore_vm(record.vm())
+                    : record.has_disk() ? restore_disk(record.disk())
+                                        : restore_node(record.node());
+  return fits ? restored::yes : restored::contradicts;
+}
+
+hash128 fleet::sum() const noexcept {
+  hash128 out = sum_;
+  out += disks_.sum();
+  return out;
+}
+
+hash128 fleet::sum_from_scratch() const {
+  hash128 out = disks_.sum_from_scratch();
+  vms_.for_each([&](const vm_item& i) { out += hash(*i.vm); });
+  inventory_.nodes.for_each([&](node_usage n) {
+    n.facts_hash = hash(*n.facts);
+    out += hash(n);
+  });
+  return out;
+}
+
+std::vector<const noun*> fleet::nouns() {
+  return {&vm_noun(),   &set_noun(),  &report_noun(),  &node_noun(),   &file_noun(),
+          &disk_noun(), &copy_noun(), &cluster_noun(), &verify_noun(), &job_noun()};
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,251 @@
+// VMs and nodes, and everything that is derived from them and kept up to date per change.
+//
+// A command works on a copy of a VM and puts it back: `put_vm` compares old and new and adjusts
+// allocations, group counts, totals, the list of what is pending, names, the digest and the two
+// versions of the inventory. So no command can forget one of them, and `check` can recompute all.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "messages/ids.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/cow_tree.hpp"
+#include "runtime/state/core/hash.hpp"
+#include "runtime/state/core/inventory.hpp"
+#include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/named_table.hpp"
+#include "runtime/state/tables/table.hpp"
+#include "runtime/state/tables/vm_indexes.hpp"
+
+namespace blixard::state {
+
+using vm_ptr = std::shared_ptr<const pb::Vm>;
+using node_ptr = std::shared_ptr<const pb::Node>;
+
+struct vm_item {
+  vm_id id;
+  vm_ptr vm;
+  hash128 hash;
+  std::uint64_t bytes = 0;  // encoded
+};
+
+struct vm_order {
+  using key_type = vm_id;
+  static vm_id key_of(const vm_item& i) noexcept { return i.id; }
+  static std::strong_ordering compare(vm_id a, vm_id b) noexcept { return a <=> b; }
+};
+
+using vm_tree = cow_tree<vm_item, vm_order>;
+
+/// What a VM is called: unique, and the order of lists.
+struct vm_name {
+  std::string_view tenant;
+  std::string_view name;
+  friend std::strong_ordering operator<=>(const vm_name&, const vm_name&) = default;
+};
+
+struct vm_name_order {
+  struct key_type {
+    std::string tenant;
+    std::string name;
+
+    key_type() = default;
+    explicit key_type(vm_name n) : tenant(n.tenant), name(n.name) {}
+  };
+  static vm_name key_of(const vm_ptr& vm) noexcept {
+    return {vm->spec().tenant(), vm->spec().name()};
+  }
+  static std::strong_ordering compare(vm_name a, vm_name b) noexcept { return a <=> b; }
+  static std::strong_ordering compare(vm_name a, const key_type& b) noexcept {
+    return a <=> vm_name{b.tenant, b.name};
+  }
+  static std::uint8_t tag_of(vm_name n) noexcept { return state::tag_of(n.name); }
+};
+
+[[nodiscard]] const noun& disk_noun();
+using disk_table = named_table<pb::NamedDisk, &pb::NamedDisk::key, disk_noun>;
+/// pb::NamedDisk.key
+[[nodiscard]] std::string disk_key(std::string_view tenant, std::string_view name);
+
+/// What all VMs of a tenant take together, whatever their phase, and its disks that no VM has.
+struct tenant_use {
+  std::string tenant;
+  std::uint64_t vms = 0;
+  resources takes;
+};
+
+struct tenant_order {
+  using key_type = std::string;
+  static std::string_view key_of(const tenant_use& u) noexcept { return u.tenant; }
+  static std::strong_ordering compare(std::string_view a, std::string_view b) noexcept {
+    return a.compare(b) <=> 0;
+  }
+};
+
+using tenant_tree = cow_tree<tenant_use, tenant_order>;
+using vm_name_tree = cow_tree<vm_ptr, vm_name_order>;
+using node_tree = cow_tree<node_usage, node_order>;
+
+/// What a VM takes of the node that it is assigned to.
+[[nodiscard]] resources needs_of(const pb::VmSpec& spec) noexcept;
+/// Whether it waits for a node.
+[[nodiscard]] bool is_pending(const pb::Vm& vm) noexcept;
+
+/// All VMs and nodes at one moment.
+struct fleet_copy {
+  vm_tree vms;
+  state::inventory inventory;
+  disk_table::copy disks;
+
+  void write(record_writer& out) const;
+  void let_go(const std::function<void()>& between);
+};
+
+/// One change of a VM or of a node. Null before: it is new. Null after: it is gone.
+template <class Pointer>
+struct replacement {
+  Pointer before;
+  Pointer after;
+};
+/// In the order in which they were made.
+struct replacements {
+  std::vector<replacement<vm_ptr>> vms;
+  std::vector<replacement<node_ptr>> nodes;
+};
+
+class fleet {
+ public:
+  fleet() = default;
+  /// Those nodes with what is taken of them, and no VMs: to try something out with put_node() and
+  /// count_as() (simulated_nodes.hpp).
+  explicit fleet(state::inventory nodes) : inventory_(std::move(nodes)) {}
+  /// Nodes count a VM as `now` that they have counted as `old`.
+  void count_as(const pb::Vm& old, const pb::Vm& now);
+
+  /// What was changed since who makes events of it has emptied this (events.hpp).
+  [[nodiscard]] replacements& replaced() noexcept { return replaced_; }
+  /// Changes from here on belong to the entry `index` and are noted in `out` (ids may repeat).
+  void begin(log_index index, changes* out) noexcept {
+    index_ = index;
+    changes_ = out;
+  }
+
+  [[nodiscard]] vm_ptr vm(vm_id id) const;
+  [[nodiscard]] vm_ptr vm(std::string_view tenant, std::string_view name) const;
+  /// The VM with a disk that has files of that id (pb::Vm.uuid, pb::Disk.id); null: there is none.
+  [[nodiscard]] vm_ptr owner_of(std::string_view file_id) const;
+  /// The VM that has the disk of that name: one that was attached, or its own; null: there is none.
+  [[nodiscard]] vm_ptr vm_with_disk(std::string_view tenant, std::string_view name) const;
+  [[nodiscard]] node_ptr node(node_id id) const;
+  /// One of the lists of what VMs refer to (vm_indexes.hpp).
+  template <class Index>
+  [[nodiscard]] const Index& by() const noexcept {
+    return std::get<Index>(indexes_);
+  }
+
+  /// Creates or replaces the VM with that id. Precondition: its node, if any, is known; its name
+  /// is its own.
+  void put_vm(pb::Vm vm);
+  void remove_vm(vm_id id);
+  /// Creates or replaces the disk of that name, which no VM has. Precondition: its nodes are known.
+  void put_disk(pb::NamedDisk disk);
+  void remove_disk(const std::string& key);
+  /// Creates or replaces the node with that id; `allocated` is ignored.
+  void put_node(pb::Node node);
+  /// Round robin chose that node.
+  void note_round_robin(node_id chosen);
+  /// Other rules hold from here on: plans are made anew.
+  void set_level(std::uint32_t level);
+
+  [[nodiscard]] const vm_tree& vms() const noexcept { return vms_; }
+  [[nodiscard]] const disk_table& loose_disks() const noexcept { return disks_; }
+  /// The one whose files go by that id; null: there is none.
+  [[nodiscard]] const pb::NamedDisk* loose_disk_of(std::string_view file_id) const;
+  [[nodiscard]] const state::inventory& inventory() const noexcept { return inventory_; }
+  [[nodiscard]] std::shared_ptr<const state::inventory> publish() const;
+  /// Ids of the VMs assigned to the node, ascending.
+  [[nodiscard]] const std::set<vm_id>& vms_on(node_id node) const {
+    return by<seat_index>().on(node);
+  }
+  /// Tenants that have any.
+  [[nodiscard]] const tenant_tree& tenants() const noexcept { return tenants_; }
+  /// The same VMs by tenant and name.
+  [[nodiscard]] const vm_name_tree& names() const noexcept { return names_; }
+
+  /// Nodes whose drain is not over (pb::Node.drain).
+  [[nodiscard]] const std::set<node_id>& drains() const noexcept { return drains_; }
+
+  /// The node is healthy: its lease is alive.
+  [[nodiscard]] bool is_there(node_id node) const;
+
+  // What every table has (table.hpp). Nodes have to be restored before VMs.
+  using copy = fleet_copy;
+  [[nodiscard]] copy frozen() const { return {vms_, inventory_, disks_.frozen()}; }
+  [[nodiscard]] restored restore(const pb::SnapshotRecord& record);
+  [[nodiscard]] hash128 sum() const noexcept;
+  [[nodiscard]] hash128 sum_from_scratch() const;
+  [[nodiscard]] std::uint64_t stored_bytes() const noexcept {
+    return vm_bytes_ + disks_.stored_bytes();
+  }
+  [[nodiscard]] static std::vector<const noun*> nouns();
+
+  void restore_versions(log_index version, log_index summary_version, node_id round_robin);
+  void restore_level(std::uint32_t level) noexcept { inventory_.level = level; }
+
+ private:
+  [[nodiscard]] static hash128 hash(const pb::Vm& vm);
+  [[nodiscard]] static hash128 hash(const pb::Node& facts);
+  [[nodiscard]] static hash128 hash(const node_usage& node);  // of facts_hash and what is allocated
+  bool restore_node(pb::Node node);
+  bool restore_vm(pb::Vm vm);
+  bool restore_disk(const pb::NamedDisk& disk);
+  enum class sign : std::int8_t { minus = -1, plus = 1 };
+  void number_stay(const pb::Vm* old, pb::Vm& now) const;
+  void index(const pb::Vm* old, const pb::Vm* now);
+  void remember(const pb::Vm& vm);
+  void charge(const pb::Vm& vm, sign s);
+  void charge(const pb::NamedDisk& disk, sign s);
+  void charge_tenant(const std::string& name, std::uint64_t vms, const resources& takes, sign s);
+  /// `seated`: the VM that is counted there; null for a mere copy.
+  void charge_node(node_id where, const resources& needs, sign s, const pb::Vm* seated);
+  void charge_group(const pb::Vm& vm, node_id where, sign s);
+  void count_node(const node_usage& n, sign s);
+  void replace_usage(const node_usage& old, node_usage now);
+  void moved(bool placement);
+  void note(vm_id id);
+  void note(node_id id);
+  void note(const std::string& disk);
+
+  log_index index_;
+  changes* changes_ = nullptr;
+  replacements replaced_;
+  vm_tree vms_;
+  state::inventory inventory_;
+  mutable std::shared_ptr<const state::inventory> published_;  // null: changed since
+  vm_name_tree names_;
+  tenant_tree tenants_;
+  vm_indexes indexes_;
+  std::set<node_id> drains_;
+  disk_table disks_;                                         // that no VM has
+  std::unordered_map<std::string, std::string> disk_files_;  // of those: id -> key
+  hash128 sum_;
+  std::uint64_t vm_bytes_ = 0;
+};
+
+// What there is to be done with them, by the files in which it stands.
+[[nodiscard]] const noun& vm_noun();
+[[nodiscard]] const noun& report_noun();
+[[nodiscard]] const noun& node_noun();
+[[nodiscard]] const noun& copy_noun();
+[[nodiscard]] const noun& cluster_noun();
+
+}  // namespace blixard::state

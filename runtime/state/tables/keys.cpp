@@ -1,0 +1,345 @@
+// See keys.hpp.
+#include "runtime/state/tables/keys.hpp"
+
+#include <cstring>
+#include <new>
+
+#include "messages/byte_limits.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/core/text.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/tables.hpp"
+
+namespace blixard::state {
+namespace {
+
+/// Below this a copy costs less than what sharing would pin.
+constexpr std::size_t share_min_bytes = limits::medium_buffer_bytes;
+
+/// A value is shared if it is large and makes up at least half of the buffer that it would pin.
+bool worth_sharing(const slice& value) noexcept {
+  return value.size() >= share_min_bytes && value.owner() &&
+         value.size() * 2 >= value.owner()->capacity();
+}
+
+}  // namespace
+
+kv_item::kv_item(std::string_view key, const slice& value, std::uint64_t version, hash128 hash,
+                 bool shares)
+    : value_size_(static_cast<std::uint32_t>(value.size())),
+      version_(version),
+      hash_(hash),
+      key_size_(static_cast<std::uint32_t>(key.size())),
+      shares_(shares) {
+  auto* to = reinterpret_cast<char*>(this + 1);
+  if (shares) {
+    new (to) slice{value};
+    to += sizeof(slice);
+  }
+  std::memcpy(to, key.data(), key.size());
+  if (!shares && !value.empty()) std::memcpy(to + key.size(), value.data(), value.size());
+}
+
+kv_item::~kv_item() {
+  if (shares_) shared().~slice();
+}
+
+ref<const kv_item> kv_item::make(std::string_view key, const slice& value, std::uint64_t version,
+                                 hash128 hash) {
+  const bool shares = worth_sharing(value);
+  void* memory =
+      ::operator new(sizeof(kv_item) + key.size() + (shares ? sizeof(slice) : value.size()));
+  return ref<const kv_item>::adopt(new (memory) kv_item(key, value, version, hash, shares));
+}
+
+void kv_item::release() const noexcept {
+  if (count_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+  auto* self = const_cast<kv_item*>(this);
+  self->~kv_item();
+  ::operator delete(self);
+}
+
+// The memory of a leaf and of the item that goes comes while the new one is made.
+void key_table::put(std::string_view key, const slice& value, std::uint64_t version) {
+  const auto where = tree_.descend(key);
+  const hash128 hash = hash_of(object_kind::kv, version, key, value.text());
+  tree_.look(where);
+  auto item = kv_item::make(key, value, version, hash);
+  sum_ += hash;
+  bytes_ += item->stored_bytes();
+  ref<const kv_item> old;
+  if (tree_.put_at(where, std::move(item), &old)) return;
+  sum_ -= old->hash();
+  bytes_ -= old->stored_bytes();
+}
+
+bool key_table::erase(std::string_view key) {
+  ref<const kv_item> old;
+  if (!tree_.erase(key, &old)) return false;
+  sum_ -= old->hash();
+  bytes_ -= old->stored_bytes();
+  return true;
+}
+
+// ---------------------------------------------------------------- as a table
+
+void key_copy::write(record_writer& out) const {
+  pb::SnapshotRecord record;
+  items.for_each_from(std::string_view{}, [&](const ref<const kv_item>& i) {
+    auto& kv = *record.mutable_kv();
+    // Not by set_value(): it makes a string of its own each time. For a large value that is memory
+    // from the kernel and back to it, and whoever wants some meanwhile waits: the I/O loop, too.
+    kv.mutable_key()->assign(i->key());
+    kv.mutable_value()->assign(i->value());
+    kv.set_version(i->version());
+    return out.add(record);
+  });
+}
+
+restored key_table::restore(const pb::SnapshotRecord& record) {
+  if (!record.has_kv()) return restored::others;
+  const auto& kv = record.kv();
+  if (find(kv.key()) != nullptr) return restored::contradicts;
+  put(kv.key(), slice::copy_of(kv.value()), kv.version());
+  return restored::yes;
+}
+
+hash128 key_table::sum_from_scratch() const {
+  hash128 out;
+  tree_.for_each([&](const ref<const kv_item>& i) {
+    out += hash_of(object_kind::kv, i->version(), i->key(), i->value());
+  });
+  return out;
+}
+
+// ---------------------------------------------------------------- commands
+
+namespace {
+
+bool key_is_valid(std::string_view key, pb::Answer& answer) {
+  if (key.empty()) {
+    refuse(answer, errc::invalid_argument, "the key is empty");
+    return false;
+  }
+  if (key.size() <= limits::key_max_bytes) return true;
+  refuse(answer, errc::too_large,
+         "the key has " + std::to_string(key.size()) + " bytes, at most 1024");
+  return false;
+}
+
+bool value_is_valid(std::size_t size, pb::Answer& answer) {
+  if (size <= limits::value_max_bytes) return true;
+  refuse(answer, errc::too_large,
+         "the value has " + std::to_string(size) + " bytes, at most 1048576");
+  return false;
+}
+
+void no_such_key(std::string_view key, pb::Answer& answer) {
+  refuse(answer, errc::not_found, "key " + quote(key) + " does not exist");
+}
+
+/// The answer to a write: the new version; the value is the client's own.
+void written(std::string_view key, std::uint64_t version, pb::Answer& answer) {
+  auto* kv = answer.mutable_kv();
+  kv->set_key(key.data(), key.size());
+  kv->set_version(version);
+}
+
+class key_commands : at_work {
+ public:
+  explicit key_commands(const at_work& w) : at_work(w) {}
+
+  void put(const kv_put_view& put, pb::Answer& answer, changes& changed);
+  void cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed);
+  void remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed);
+
+ private:
+  [[nodiscard]] bool has_room(std::string_view key, std::size_t value, pb::Answer& answer) const;
+};
+
+/// What takes no more than it replaces always has room.
+bool key_commands::has_room(std::string_view key, std::size_t value, pb::Answer& answer) const {
+  const auto bytes = kv_item::stored_bytes(key.size(), value);
+  if (tables.stored_bytes() + bytes <= limits::state_max_bytes) return true;  // without a search
+  const kv_item* old = kv.find(key);
+  const auto had = old == nullptr ? 0 : old->stored_bytes();
+  return bytes <= had || tables.has_room(bytes - had, answer);
+}
+
+void key_commands::put(const kv_put_view& put, pb::Answer& answer, changes& changed) {
+  if (!key_is_valid(put.key, answer) || !value_is_valid(put.value.size(), answer)) return;
+  if (put.if_version_set) {
+    const kv_item* item = kv.find(put.key);
+    const std::uint64_t now = item == nullptr ? 0 : item->version();
+    if (now != put.if_version) {
+      const std::string is = now == 0 ? " does not exist" : " has version " + std::to_string(now);
+      return refuse(answer, errc::conflict,
+                    "key " + quote(put.key) + is + ", not " + std::to_string(put.if_version),
+                    "read the key again and decide with its new version");
+    }
+  }
+  if (!has_room(put.key, put.value.size(), answer)) return;
+  kv.put(put.key, put.value, applied.value());
+  changed.kv = true;
+  written(put.key, applied.value(), answer);
+}
+
+void key_commands::cas(const pb::KvCas& cas, pb::Answer& answer, changes& changed) {
+  if (!key_is_valid(cas.key(), answer) || !value_is_valid(cas.value().size(), answer)) return;
+  const kv_item* item = kv.find(cas.key());
+  if (item == nullptr) return no_such_key(cas.key(), answer);
+  if (item->value() != cas.expected())
+    return refuse(answer, errc::conflict,
+                  "key " + quote(cas.key()) + " has another value, written at version " +
+                      std::to_string(item->version()),
+                  "read the key again and decide with its new value");
+  if (!has_room(cas.key(), cas.value().size(), answer)) return;
+  kv.put(cas.key(), slice::copy_of(cas.value()), applied.value());
+  changed.kv = true;
+  written(cas.key(), applied.value(), answer);
+}
+
+void key_commands::remove(const pb::KvDelete& del, pb::Answer& answer, changes& changed) {
+  if (!key_is_valid(del.key(), answer)) return;
+  if (!kv.erase(del.key())) return no_such_key(del.key(), answer);
+  changed.kv = true;
+  answer.mutable_done();
+}
+
+// ---------------------------------------------------------------- queries
+
+void write_item(const kv_item& item, pb::KvItem& out) {
+  out.set_key(item.key().data(), item.key().size());
+  out.set_value(item.value().data(), item.value().size());
+  out.set_version(item.version());
+}
+
+void get(const machine::tables& tables, const pb::KvGet& q, pb::Answer& out) {
+  const kv_item* const item = tables.kv.find(q.key());
+  if (item == nullptr)
+    return refuse(out, errc::not_found, "key " + quote(q.key()) + " does not exist");
+  write_item(*item, *out.mutable_kv());
+}
+
+class kv_listing final : public pieces {
+ public:
+  kv_listing(const kv_tree& items, const pb::KvList& q)
+      : pieces(pb::Answer::kKvItemsFieldNumber, items_of(q.limit())),
+        items_(items),
+        prefix_(q.prefix()),
+        from_(q.prefix()) {
+    if (!q.after().empty()) from_ = std::max(from_, q.after() + '\0');
+  }
+
+  bool go_on() override {
+    begin_step();
+    bool more = false;
+    items_.for_each_from(std::string_view{from_}, [&](const ref<const kv_item>& i) {
+      if (!i->key().starts_with(prefix_)) return false;
+      if (may_look()) return add(*i);
+      from_ = i->key();
+      more = true;
+      return false;
+    });
+    return more;
+  }
+
+ private:
+  bool add(const kv_item& i) {
+    using item = pb::KvItem;
+    const auto value = i.value();
+    const auto bytes = size_of_bytes(item::kKeyFieldNumber, i.key().size()) +
+                       size_of_bytes(item::kValueFieldNumber, value.size()) +
+                       size_of_varint(item::kVersionFieldNumber, i.version());
+    if (!has_room(bytes)) {
+      out().add_varint(pb::KvItems::kTruncatedFieldNumber, 1);
+      out().add(pb::KvItems::kNextFieldNumber, last_->key());
+      return false;
+    }
+    auto* to = add_item(bytes);
+    to = write_bytes(item::kKeyFieldNumber, i.key(), to);
+    to = write_bytes(item::kValueFieldNumber, value, to);
+    write_varint(item::kVersionFieldNumber, i.version(), to);
+    last_ = &i;
+    return true;
+  }
+
+  const kv_tree items_;
+  const std::string prefix_;
+  std::string from_;               // where the next step begins
+  const kv_item* last_ = nullptr;  // in the answer; items_ has it
+};
+
+/// Keys that are not text cannot be typed, and are not valid in this message. Blanks can be: the
+/// shell escapes them.
+class key_names final : public name_listing {
+ public:
+  key_names(const kv_tree& items, const std::string& prefix)
+      : name_listing(prefix), items_(items), from_(prefix) {}
+
+  bool go_on() override {
+    begin_step();
+    bool more = false;
+    items_.for_each_from(std::string_view{from_}, [&](const ref<const kv_item>& i) {
+      if (!i->key().starts_with(prefix_)) return false;
+      if (!may_look()) {
+        from_ = i->key();
+        more = true;
+        return false;
+      }
+      const bool text = std::ranges::all_of(i->key(), [](char c) { return c >= 0x20 && c < 0x7f; });
+      return !text || offer(i->key());
+    });
+    return more;
+  }
+
+ private:
+  const kv_tree items_;
+  std::string from_;
+};
+
+}  // namespace
+
+void put_key(const at_work& w, const kv_put_view& put, applied_result& out) {
+  key_commands{w}.put(put, *out.answer, out.changed);
+}
+
+std::vector<const noun*> key_table::nouns() {
+  using c = pb::Command;
+  using q = pb::Query;
+  static const noun keys{
+      .commands = {{c::kKvPutFieldNumber, 0, proposer::client, room::asked, needs::the_door,
+                    [](const at_work& w, const c& command, applied_result& out) {
+                      const auto& p = command.kv_put();
+                      put_key(w,
+                              {command.client(), command.seq(), p.key(), slice::copy_of(p.value()),
+                               p.if_version_set(), p.if_version()},
+                              out);
+                    }},
+                   {c::kKvCasFieldNumber, 0, proposer::client, room::asked, needs::the_door,
+                    [](const at_work& w, const c& command, applied_result& out) {
+                      key_commands{w}.cas(command.kv_cas(), *out.answer, out.changed);
+                    }},
+                   {c::kKvDeleteFieldNumber, 0, proposer::client, room::not_needed, needs::the_door,
+                    [](const at_work& w, const c& command, applied_result& out) {
+                      key_commands{w}.remove(command.kv_delete(), *out.answer, out.changed);
+                    }}},
+      .queries = {{.field = q::kKvGetFieldNumber,
+                   .needs = needs::the_door,
+                   .answer = reply<&q::kv_get, get>},
+                  {.field = q::kKvListFieldNumber,
+                   .needs = needs::the_door,
+                   .list = [](const machine::tables& t, const q& query,
+                              const list_options&) -> std::unique_ptr<listing> {
+                     return std::make_unique<kv_listing>(t.kv.items(), query.kv_list());
+                   }}},
+      .names = {{pb::Complete::KEYS,
+                 [](const machine::tables& t, const std::string& prefix,
+                    const rights& asker) -> std::unique_ptr<listing> {
+                   if (!asker.sees(everywhere)) return std::make_unique<name_listing>(prefix);
+                   return std::make_unique<key_names>(t.kv.items(), prefix);
+                 }}}};
+  return {&keys};
+}
+
+}  // namespace blixard::state

@@ -1,0 +1,171 @@
+// A table of messages that go by a name: all that a small noun needs of one.
+//
+//     using quota_table = named_table<pb::Quota, &pb::Quota::tenant, quota_noun>;
+//
+// The message has a field of its own in pb::SnapshotRecord. Objects are immutable and shared, as
+// everywhere in the state.
+#pragma once
+
+#include <google/protobuf/descriptor.h>
+
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/cow_tree.hpp"
+#include "runtime/state/core/list_chunks.hpp"
+#include "runtime/state/tables/table.hpp"
+
+namespace blixard::state {
+
+template <class Message, const std::string& (Message::*Name)() const, const noun& (*Noun)()>
+class named_table {
+ public:
+  struct item {
+    std::shared_ptr<const Message> message;
+    hash128 hash;
+    std::uint64_t bytes = 0;  // encoded
+  };
+  struct order {
+    using key_type = std::string;
+    static std::string_view key_of(const item& i) noexcept { return ((*i.message).*Name)(); }
+    static std::strong_ordering compare(std::string_view a, std::string_view b) noexcept {
+      return a.compare(b) <=> 0;
+    }
+  };
+  using tree = cow_tree<item, order>;
+
+  /// The message, or null. Good until it is replaced.
+  [[nodiscard]] const Message* find(std::string_view name) const {
+    const auto* i = tree_.find(name);
+    return i == nullptr ? nullptr : i->message.get();
+  }
+  void put(Message message) {
+    item now{std::make_shared<const Message>(std::move(message)), {}, 0};
+    now.hash = hash(*now.message);
+    now.bytes = now.message->ByteSizeLong();
+    sum_ += now.hash;
+    bytes_ += now.bytes;
+    item old;
+    if (!tree_.put(std::move(now), &old)) forget(old);
+  }
+  /// False if there is none of that name.
+  bool erase(std::string_view name) {
+    item old;
+    if (!tree_.erase(name, &old)) return false;
+    forget(old);
+    return true;
+  }
+  [[nodiscard]] const tree& items() const noexcept { return tree_; }
+
+  // What every table has (table.hpp).
+  struct copy {
+    tree items;
+
+    void write(record_writer& out) const {
+      pb::SnapshotRecord record;
+      items.for_each([&](const item& i) {
+        record.GetReflection()->MutableMessage(&record, field())->CopyFrom(*i.message);
+        out.add(record);
+      });
+    }
+    void let_go(const std::function<void()>& between) { items.let_go(between); }
+    /// Nothing was changed in between (cow_tree.hpp).
+    friend bool operator==(const copy&, const copy&) = default;
+  };
+  [[nodiscard]] copy frozen() const { return {tree_}; }
+  [[nodiscard]] restored restore(const pb::SnapshotRecord& record) {
+    const auto& reflection = *record.GetReflection();
+    if (!reflection.HasField(record, field())) return restored::others;
+    const auto& message = static_cast<const Message&>(reflection.GetMessage(record, field()));
+    if (find((message.*Name)()) != nullptr) return restored::contradicts;
+    put(message);
+    return restored::yes;
+  }
+  [[nodiscard]] hash128 sum() const noexcept { return sum_; }
+  [[nodiscard]] hash128 sum_from_scratch() const {
+    hash128 out;
+    tree_.for_each([&](const item& i) { out += hash(*i.message); });
+    return out;
+  }
+  [[nodiscard]] std::uint64_t stored_bytes() const noexcept { return bytes_; }
+  [[nodiscard]] static std::vector<const noun*> nouns() { return {&Noun()}; }
+
+ private:
+  static const google::protobuf::FieldDescriptor* field() {
+    static const auto* const found = [] {
+      const auto& fields = *pb::SnapshotRecord::descriptor();
+      const google::protobuf::FieldDescriptor* its_own = nullptr;
+      for (int i = 0; i < fields.field_count(); ++i)
+        if (fields.field(i)->message_type() == Message::descriptor()) its_own = fields.field(i);
+      CHECK(its_own != nullptr);
+      return its_own;
+    }();
+    return found;
+  }
+  static hash128 hash(const Message& message) {
+    return hash_of(object_kind::named, static_cast<std::uint64_t>(field()->number()),
+                   message.SerializeAsString());
+  }
+  void forget(const item& old) {
+    sum_ -= old.hash;
+    bytes_ -= old.bytes;
+  }
+
+  tree tree_;
+  hash128 sum_;
+  std::uint64_t bytes_ = 0;
+};
+
+/// Pages of a table by name. `Items` is the answer's list, as pb::VmItems has it: items = 1,
+/// truncated = 2, next = 3; `shown` is what becomes of a message there.
+template <class Table, class Items>
+class named_listing final : public pieces {
+ public:
+  using show = std::function<std::string(const typename Table::item&)>;  // encoded; empty: left out
+
+  named_listing(int result, const Table& table, std::uint32_t limit, std::string after, show shown)
+      : pieces(result, items_of(limit)),
+        items_(table.items()),
+        from_(after.empty() ? std::move(after) : std::move(after) + '\0'),
+        shown_(std::move(shown)) {}
+
+  bool go_on() override {
+    begin_step();
+    bool more = false;
+    items_.for_each_from(std::string_view{from_}, [&](const typename Table::item& i) {
+      const auto name = Table::order::key_of(i);
+      if (!may_look()) {
+        from_ = name;
+        more = true;
+        return false;
+      }
+      const auto encoded = shown_(i);
+      if (encoded.empty()) return true;
+      if (!has_room(encoded.size())) {
+        out().add_varint(Items::kTruncatedFieldNumber, 1);
+        out().add(Items::kNextFieldNumber, last_);
+        return false;
+      }
+      std::copy(encoded.begin(), encoded.end(), add_item(encoded.size()));
+      last_ = name;
+      return true;
+    });
+    return more;
+  }
+
+ private:
+  const typename Table::tree items_;
+  std::string from_;  // where the next step begins
+  std::string last_;  // in the answer
+  const show shown_;
+};
+
+}  // namespace blixard::state

@@ -1,0 +1,140 @@
+#include "runtime/state/tables/vm_indexes.hpp"
+
+#include <vector>
+
+#include "messages/domain/firmware.hpp"
+#include "runtime/state/tables/fleet.hpp"
+
+namespace blixard::state {
+namespace {
+
+template <class Index, class Key>
+const std::set<vm_id>& all_of(const Index& index, const Key& key) {
+  static const std::set<vm_id> none;
+  const auto it = index.find(key);
+  return it == index.end() ? none : it->second;
+}
+
+template <class Index, class Key>
+vm_id one_of(const Index& index, const Key& key) {
+  const auto it = index.find(key);
+  return it == index.end() ? vm_id{} : it->second;
+}
+
+std::vector<std::string_view> files_of(const pb::Vm* vm) {
+  std::vector<std::string_view> out;
+  if (vm == nullptr || vm->disks().empty()) return out;
+  out.emplace_back(vm->uuid());
+  for (const auto& disk : vm->disks()) out.emplace_back(disk.id());
+  return out;
+}
+
+/// Of a VM without a disk; empty: of another one.
+std::string_view bare_machine(const pb::Vm* vm) {
+  return vm != nullptr && vm->disks().empty() ? std::string_view{vm->uuid()} : std::string_view{};
+}
+
+std::vector<std::string> attached_to(const pb::Vm* vm) {
+  std::vector<std::string> out;
+  if (vm == nullptr) return out;
+  for (const auto& disk : vm->disks())
+    if (!disk.name().empty() && !is_firmware(disk))
+      out.push_back(disk_key(vm->spec().tenant(), disk.name()));
+  return out;
+}
+
+}  // namespace
+
+place_in_line place_in_line::of(const pb::Vm& vm) noexcept {
+  return {-std::int64_t{vm.spec().priority()}, vm_id{vm.id()}};
+}
+
+void seat_index::update(const pb::Vm* old, const pb::Vm* now) {
+  const auto node_of = [](const pb::Vm* vm) { return node_id{vm == nullptr ? 0 : vm->node()}; };
+  if (const auto before = node_of(old), after = node_of(now); before != after) {
+    if (before) by_node_[before].erase(vm_id{old->id()});
+    if (after) by_node_[after].insert(vm_id{now->id()});
+  }
+  if (old != nullptr && is_pending(*old)) pending_.erase(place_in_line::of(*old));
+  if (now != nullptr && is_pending(*now)) pending_.insert(place_in_line::of(*now));
+}
+
+const std::set<vm_id>& seat_index::on(node_id node) const { return all_of(by_node_, node); }
+
+/// Ids are drawn: that two VMs have one is a made-up log's, and then the first keeps it.
+void disk_index::update(const pb::Vm* old, const pb::Vm* now) {
+  const auto before = files_of(old);
+  const auto after = files_of(now);
+  if (const auto was = bare_machine(old), is = bare_machine(now); was != is) {
+    if (!was.empty()) bare_.erase(std::string{was});
+    if (!is.empty()) bare_.emplace(is, now->id());
+  }
+  if (before == after) return;
+  for (const auto id : before)
+    if (const auto it = by_file_.find(std::string{id});
+        it != by_file_.end() && it->second.value() == old->id())
+      by_file_.erase(it);
+  for (const auto id : after)
+    if (!id.empty()) by_file_.emplace(id, vm_id{now->id()});
+  for (const auto& key : attached_to(old)) attached_.erase(key);
+  for (auto& key : attached_to(now)) attached_.emplace(std::move(key), now->id());
+}
+
+vm_id disk_index::with_files(std::string_view id) const {
+  return one_of(by_file_, std::string{id});
+}
+
+vm_id disk_index::with_machine(std::string_view uuid) const {
+  const auto id = with_files(uuid);
+  return id ? id : one_of(bare_, std::string{uuid});
+}
+
+vm_id disk_index::with_attached(std::string_view key) const { return one_of(attached_, key); }
+
+void task_index::update(const pb::Vm* old, const pb::Vm* now) {
+  if (old != nullptr && old->has_move()) by_task_.erase(old->move().index());
+  if (old != nullptr && old->has_verifying()) by_task_.erase(old->verifying().id());
+  if (old != nullptr && old->suspension().has_begun())
+    by_task_.erase(old->suspension().begun().index());
+  if (now != nullptr && now->suspension().has_begun())
+    by_task_.emplace(now->suspension().begun().index(), now->id());
+  if (now != nullptr && now->has_move()) by_task_.emplace(now->move().index(), now->id());
+  if (now != nullptr && now->has_verifying()) by_task_.emplace(now->verifying().id(), now->id());
+}
+
+vm_id task_index::of_task(std::uint64_t id) const { return one_of(by_task_, id); }
+
+void image_index::update(const pb::Vm* old, const pb::Vm* now) {
+  const auto each = [this](const pb::Vm* vm, const auto& f) {
+    if (vm == nullptr) return;
+    if (!vm->spec().image().empty()) f(by_name_, vm->spec().image());
+    for (const auto& medium : vm->media()) f(by_medium_, medium.image());
+    for (const auto& disk : vm->disks())
+      if (!disk.base().empty()) f(disk.format().empty() ? by_base_ : by_former_base_, disk.base());
+  };
+  each(old, [old](users& all, const std::string& key) {
+    const auto it = all.find(key);
+    if (it == all.end()) return;  // two disks of one VM begin as the same
+    it->second.erase(vm_id{old->id()});
+    if (it->second.empty()) all.erase(it);
+  });
+  each(now, [now](users& all, const std::string& key) { all[key].insert(vm_id{now->id()}); });
+}
+
+const std::set<vm_id>& image_index::named(std::string_view image) const {
+  return all_of(by_name_, image);
+}
+
+const std::set<vm_id>& image_index::in_drive(std::string_view image) const {
+  return all_of(by_medium_, image);
+}
+
+const std::set<vm_id>& image_index::to_begin_as(std::string_view hash) const {
+  return all_of(by_base_, hash);
+}
+
+const std::set<vm_id>& image_index::began_as(std::string_view hash) const {
+  return all_of(by_former_base_, hash);
+}
+
+}  // namespace blixard::state

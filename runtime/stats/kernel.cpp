@@ -1,0 +1,204 @@
+#include "runtime/stats/kernel.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <optional>
+#include <string_view>
+
+#include "messages/unique_fd.hpp"
+
+namespace blixard::figures {
+namespace {
+
+using figure = pb::Figure;
+
+constexpr std::size_t piece_bytes = 4096;
+constexpr std::size_t text_max_bytes = std::size_t{4} << 20U;  // some 30,000 links
+constexpr double stat_block_bytes = 512;
+
+/// Takes the next word off `text`; empty: there is none.
+std::string_view next_word(std::string_view& text) {
+  const auto is_blank = [](char c) { return c == ' ' || c == '\n'; };
+  const auto* begin = std::find_if_not(text.begin(), text.end(), is_blank);
+  const auto* end = std::find_if(begin, text.end(), is_blank);
+  text = {end, text.end()};
+  return {begin, end};
+}
+
+double number_of(std::string_view word) {
+  std::uint64_t n = 0;
+  const auto failed = std::from_chars(word.data(), word.data() + word.size(), n).ec;
+  return failed == std::errc{} ? static_cast<double>(n) : unknown;
+}
+
+template <std::size_t N>
+std::array<double, N> first_numbers(std::string_view text) {
+  std::array<double, N> out{};
+  for (auto& n : out) n = number_of(next_word(text));
+  return out;
+}
+
+double number_behind(std::string_view text, std::string_view key) {
+  const auto at = text.find(key);
+  return at == std::string_view::npos ? unknown : first_numbers<1>(text.substr(at + key.size()))[0];
+}
+
+double seconds_of(double ticks) { return ticks / static_cast<double>(::sysconf(_SC_CLK_TCK)); }
+
+struct process {
+  double ticks = 0;  // with those of the children that it has waited for
+  double threads = 0;
+  double start = 0;
+  double pages = 0;
+};
+
+/// Of /proc/PID/stat, whose fields proc(5) counts from 1. The second is a name with anything in it.
+std::optional<process> process_in(std::string_view stat) {
+  const auto name_end = stat.rfind(')');
+  if (name_end == std::string_view::npos) return std::nullopt;
+  const auto all = first_numbers<22>(stat.substr(name_end + 1));
+  const auto field = [&all](std::size_t n) { return all[n - 3]; };
+  if (!is_known(field(24))) return std::nullopt;
+  return process{field(14) + field(15) + field(16) + field(17), field(20), field(22), field(24)};
+}
+
+double stored_bytes(const std::vector<std::string>& files) {
+  double sum = files.empty() ? unknown : 0;
+  for (const auto& file : files) {
+    struct stat info {};
+    const bool is_there = ::stat(file.c_str(), &info) == 0;
+    sum += is_there ? static_cast<double>(info.st_blocks) * stat_block_bytes : unknown;
+  }
+  return sum;
+}
+
+}  // namespace
+
+std::string_view kernel::text_of(const std::string& name) {
+  const unique_fd file{::open((proc_ + "/" + name).c_str(), O_RDONLY | O_CLOEXEC)};
+  for (std::size_t size = 0; file && size <= text_max_bytes;) {
+    if (buffer_.size() < size + piece_bytes) buffer_.resize(2 * (size + piece_bytes));
+    const auto got = ::read(file.get(), buffer_.data() + size, buffer_.size() - size);
+    if (got < 0) break;
+    if (got == 0) return {buffer_.data(), size};
+    size += static_cast<std::size_t>(got);
+  }
+  return {};
+}
+
+values kernel::read(const source& vm) {
+  values out = nothing_known;
+  read_processes(vm, out);
+  read_links(vm, out);
+  out[figure::DISK_STORED] = stored_bytes(vm.disks);
+  return out;
+}
+
+/// Parents are read before their children. So one that is waited for meanwhile is missed for once,
+/// and never counted twice.
+void kernel::read_processes(const source& vm, values& out) {
+  std::vector<std::uint64_t> pids;
+  if (vm.ancestor != 0) add_children(vm.ancestor, false, pids);
+  std::erase(pids, vm.pid);
+  pids.insert(pids.begin(), vm.pid);
+  process sum;
+  double read_bytes = 0;
+  double written_bytes = 0;
+  for (std::size_t i = 0; i < pids.size(); ++i) {
+    const auto folder = std::to_string(pids[i]);
+    const auto one = process_in(text_of(folder + "/stat"));
+    if (i == 0 && (!one || one->start != static_cast<double>(vm.pid_start))) return;
+    if (!one) continue;
+    sum.ticks += one->ticks;
+    sum.pages += one->pages;
+    sum.threads += one->threads;
+    if (sum.threads > threads_max) return;
+    const auto io = text_of(folder + "/io");
+    read_bytes += number_behind(io, "\nread_bytes:");
+    written_bytes += number_behind(io, "\nwrite_bytes:");
+    if (vm.ancestor != 0) add_children(pids[i], one->threads > 1, pids);
+  }
+  out[figure::CPU] = seconds_of(sum.ticks);
+  out[figure::HOST_MEMORY] = sum.pages * static_cast<double>(::sysconf(_SC_PAGESIZE));
+  out[figure::DISK_READ] = read_bytes;
+  out[figure::DISK_WRITE] = written_bytes;
+}
+
+/// A child is listed under the thread that has started it.
+void kernel::add_children(std::uint64_t pid, bool has_threads, std::vector<std::uint64_t>& to) {
+  const auto tasks = std::to_string(pid) + "/task/";
+  const auto add = [&](const std::string& thread) {
+    auto text = text_of(tasks + thread + "/children");
+    while (to.size() <= threads_max) {
+      const auto child = number_of(next_word(text));
+      if (!is_known(child)) return;
+      to.push_back(static_cast<std::uint64_t>(child));
+    }
+  };
+  if (!has_threads) return add(std::to_string(pid));
+  std::error_code failed;
+  for (std::filesystem::directory_iterator it{proc_ + "/" + tasks, failed}, end;
+       !failed && it != end; it.increment(failed))
+    add(it->path().filename().string());
+}
+
+/// What the host sends into a tap, the guest receives.
+void kernel::read_links(const source& vm, values& out) {
+  if (vm.links.empty()) return;
+  const auto& all = links_in(vm.network_space);
+  traffic sum;
+  for (const auto& name : vm.links) {
+    const auto found = all.find(name);
+    if (found == all.end()) return;
+    sum.received += found->second.received;
+    sum.sent += found->second.sent;
+  }
+  out[figure::NETWORK_IN] = sum.sent;
+  out[figure::NETWORK_OUT] = sum.received;
+}
+
+const kernel::links& kernel::links_in(const std::string& space) {
+  const auto [found, is_new] = spaces_.try_emplace(space);
+  if (!is_new) return found->second;
+  const auto holder = std::filesystem::path{space}.parent_path().parent_path().filename().string();
+  auto text = text_of((space.empty() ? "self" : holder) + "/net/dev");
+  // "NAME: " and eight numbers for each direction, of which the first is bytes.
+  for (auto colon = text.find(':'); colon != std::string_view::npos; colon = text.find(':')) {
+    const auto head = text.substr(0, colon);
+    text.remove_prefix(colon + 1);
+    const auto numbers = first_numbers<9>(text);
+    found->second.emplace(head.substr(head.find_last_of(" \n") + 1),
+                          traffic{numbers[0], numbers[8]});
+  }
+  return found->second;
+}
+
+host_reading kernel::read_host(const std::string& data_dir) {
+  host_reading out;
+  out.cpus = static_cast<std::uint32_t>(std::max(0L, ::sysconf(_SC_NPROCESSORS_ONLN)));
+  // "cpu", user, nice, system, idle, iowait, irq, softirq
+  const auto ticks = first_numbers<8>(text_of("stat"));
+  out.used[figure::CPU] = seconds_of(ticks[1] + ticks[2] + ticks[3] + ticks[6] + ticks[7]);
+
+  const auto memory = text_of("meminfo");
+  const auto total = 1024 * number_behind(memory, "MemTotal:");
+  out.used[figure::HOST_MEMORY] = total - 1024 * number_behind(memory, "MemAvailable:");
+  if (is_known(total)) out.memory_bytes = static_cast<std::uint64_t>(total);
+
+  struct statvfs disk {};
+  if (::statvfs(data_dir.c_str(), &disk) != 0 || disk.f_blocks == 0) return out;
+  const auto used = (disk.f_blocks - disk.f_bfree) * disk.f_frsize;
+  out.disk_bytes = used + disk.f_bavail * disk.f_frsize;  // as df(1) counts
+  out.used[figure::DISK_STORED] = static_cast<double>(used);
+  out.used[figure::DISK_FULL] =
+      100 * static_cast<double>(used) / static_cast<double>(out.disk_bytes);
+  return out;
+}
+
+}  // namespace blixard::figures

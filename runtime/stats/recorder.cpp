@@ -1,0 +1,230 @@
+#include "runtime/stats/recorder.hpp"
+
+#include <sys/prctl.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/limits.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/stats/order.hpp"
+
+namespace blixard::figures {
+namespace {
+
+using figure_list = google::protobuf::RepeatedPtrField<pb::Figure>;
+
+pb::VmFigures head_of(const pb::Vm& vm) {
+  const auto& has = vm.has_runs_as() ? vm.runs_as() : vm.spec();
+  pb::VmFigures out;
+  out.set_tenant(vm.spec().tenant());
+  out.set_name(vm.spec().name());
+  out.set_node(vm.node());
+  out.set_vcpus(has.vcpus());
+  out.set_memory_bytes(has.memory_bytes());
+  out.set_disk_bytes(disk_bytes_of(vm.spec()));
+  return out;
+}
+
+void add_figures(const values& now, const values& totals, figure_list& to) {
+  for (std::size_t k = 0; k < kind_count; ++k) {
+    if (!is_known(now[k]) && !is_known(totals[k])) continue;
+    auto& one = *to.Add();
+    one.set_kind(static_cast<kind>(k));
+    if (is_known(now[k])) one.set_now(now[k]);
+    if (is_known(totals[k])) one.set_total(totals[k]);
+  }
+}
+
+double fullest_percent(const std::vector<pb::GuestFileSystem>& all) {
+  double most = unknown;
+  for (const auto& one : all)
+    most = std::fmax(
+        most, 100 * static_cast<double>(one.used_bytes()) / static_cast<double>(one.size_bytes()));
+  return most;
+}
+
+}  // namespace
+
+moment this_moment() noexcept { return {boottime_ns() / 1'000'000, unix_time_ms()}; }
+
+recorder::recorder(std::string data_dir, std::string proc)
+    : data_dir_(std::move(data_dir)), proc_(std::move(proc)) {}
+
+recorder::~recorder() {
+  {
+    const std::scoped_lock hold{mutex_};
+    stopping_ = true;
+  }
+  stop_.notify_one();
+  if (thread_.joinable()) thread_.join();
+}
+
+// ---------------------------------------------------------------- measuring
+
+void recorder::start() {
+  thread_ = std::thread{[this] { run(); }};
+}
+
+void recorder::run() {
+  ::prctl(PR_SET_NAME, "blixard-figures");
+  for (;;) {
+    measure(this_moment());
+    std::unique_lock hold{mutex_};
+    const std::chrono::milliseconds pause{measure_every_ms};
+    if (stop_.wait_for(hold, pause, [this] { return stopping_; })) return;
+  }
+}
+
+void recorder::measure(moment now) {
+  struct look {
+    vm_id id;
+    std::shared_ptr<const source> where;
+    values reading;
+  };
+  std::vector<look> looks;
+  std::unique_lock hold{mutex_};
+  for (const auto& [id, r] : vms_)
+    if (r.where) looks.push_back({id, r.where, nothing_known});
+  hold.unlock();
+
+  kernel counters{proc_};
+  for (auto& one : looks) one.reading = counters.read(*one.where);
+  const auto host = counters.read_host(data_dir_);
+
+  hold.lock();
+  for (const auto& one : looks)
+    if (const auto it = vms_.find(one.id); it != vms_.end() && it->second.where == one.where)
+      take(it->second, one.reading, now.steady_ms);
+  host_ = host;
+  host_used_.take(host.used, now.steady_ms);
+  measured_ms_ = now.steady_ms;
+}
+
+void recorder::take(record& r, values reading, std::uint64_t now_ms) {
+  if (now_ms >= r.guest_memory_until_ms) r.guest_memory = unknown;
+  if (now_ms >= r.file_systems_until_ms) r.file_systems.clear();
+  reading[pb::Figure::GUEST_MEMORY] = r.guest_memory;
+  reading[pb::Figure::DISK_FULL] = fullest_percent(r.file_systems);
+  r.used.take(reading, now_ms);
+  r.hour.add(r.used.now(), now_ms);
+  r.day.add(r.used.now(), now_ms);
+}
+
+// ---------------------------------------------------------------- what it is told
+
+void recorder::track(std::shared_ptr<const pb::Vm> vm, std::optional<source> where) {
+  const std::scoped_lock hold{mutex_};
+  auto& r = vms_[vm_id{vm->id()}];
+  r.vm = std::move(vm);
+  if (where && r.where && *where == *r.where) return;
+  const bool goes_on =
+      where && r.where && where->pid == r.where->pid && where->pid_start == r.where->pid_start;
+  r.where = where ? std::make_shared<const source>(std::move(*where)) : nullptr;
+  if (goes_on) return;  // with other disks
+  r.used.interrupt();
+  r.guest_memory = unknown;
+  r.file_systems.clear();
+}
+
+void recorder::forget(vm_id id) {
+  const std::scoped_lock hold{mutex_};
+  vms_.erase(id);
+}
+
+void recorder::guest_uses(vm_id id, std::uint64_t memory_bytes, moment now) {
+  const std::scoped_lock hold{mutex_};
+  const auto it = vms_.find(id);
+  if (it == vms_.end() || !it->second.where) return;
+  it->second.guest_memory = static_cast<double>(memory_bytes);
+  it->second.guest_memory_until_ms = now.steady_ms + fresh_for_turns * guest_memory_every_ms;
+}
+
+void recorder::guest_has(vm_id id, std::vector<pb::GuestFileSystem> file_systems, moment now) {
+  const std::scoped_lock hold{mutex_};
+  const auto it = vms_.find(id);
+  if (it == vms_.end() || !it->second.where) return;
+  it->second.file_systems = std::move(file_systems);
+  it->second.file_systems_until_ms = now.steady_ms + fresh_for_turns * guest_files_every_ms;
+}
+
+// ---------------------------------------------------------------- answers
+
+bool recorder::is_fresh(moment now) const noexcept {
+  return now.steady_ms < measured_ms_ + fresh_for_turns * measure_every_ms;
+}
+
+pb::VmFigures recorder::figures_of(const record& r, moment now) const {
+  auto out = head_of(*r.vm);
+  if (!r.where || !is_fresh(now)) return out;
+  add_figures(r.used.now(), r.used.totals(), *out.mutable_figures());
+  out.mutable_file_systems()->Add(r.file_systems.begin(), r.file_systems.end());
+  return out;
+}
+
+pb::NodeFigures recorder::figures_of_host(moment now) const {
+  pb::NodeFigures out;
+  out.set_cpus(host_.cpus);
+  out.set_memory_bytes(host_.memory_bytes);
+  out.set_disk_bytes(host_.disk_bytes);
+  auto used = host_used_.now();
+  for (const auto& [id, r] : vms_) {
+    if (!r.where) continue;
+    out.set_vms(out.vms() + 1);
+    for (const auto k : {pb::Figure::DISK_READ, pb::Figure::DISK_WRITE, pb::Figure::NETWORK_IN,
+                         pb::Figure::NETWORK_OUT})
+      used[k] = sum_of_known(used[k], r.used.now()[k]);
+  }
+  if (is_fresh(now)) add_figures(used, nothing_known, *out.mutable_figures());
+  return out;
+}
+
+pb::TopItems recorder::top(const pb::Top& wanted, const std::function<bool(std::string_view)>& sees,
+                           moment now) const {
+  pb::TopItems out;
+  {
+    const std::scoped_lock hold{mutex_};
+    *out.add_nodes() = figures_of_host(now);
+    if (wanted.limit() == 0) return out;
+    for (const auto& [id, r] : vms_) {
+      const auto& tenant = r.vm->spec().tenant();
+      if (r.where && (wanted.tenant().empty() || wanted.tenant() == tenant) && sees(tenant))
+        *out.add_vms() = figures_of(r, now);
+    }
+  }
+  keep_top(out, wanted.order(), std::min<std::size_t>(wanted.limit(), limits::list_max_items));
+  for (auto& vm : *out.mutable_vms()) vm.clear_file_systems();  // the fullest is a figure
+  return out;
+}
+
+pb::VmFigures recorder::of(const pb::Vm& vm, moment now) const {
+  const std::scoped_lock hold{mutex_};
+  const auto it = vms_.find(vm_id{vm.id()});
+  if (it == vms_.end()) return head_of(vm);
+  auto out = figures_of(it->second, now);
+  figure_list with_past;
+  for (std::size_t k = 0; k < kind_count; ++k) {
+    pb::Figure one;
+    one.set_kind(static_cast<kind>(k));
+    if (const auto value = now_of(out, one.kind()); is_known(value)) one.set_now(value);
+    if (auto past = it->second.hour.series(one.kind(), now)) *one.mutable_hour() = std::move(*past);
+    if (auto past = it->second.day.series(one.kind(), now)) *one.mutable_day() = std::move(*past);
+    if (one.has_now() || one.has_day()) *with_past.Add() = std::move(one);
+  }
+  *out.mutable_figures() = std::move(with_past);
+  return out;
+}
+
+std::vector<measured_vm> recorder::all(moment now) const {
+  const std::scoped_lock hold{mutex_};
+  std::vector<measured_vm> out;
+  out.reserve(vms_.size());
+  for (const auto& [id, r] : vms_) out.push_back({r.vm, figures_of(r, now)});
+  return out;
+}
+
+}  // namespace blixard::figures

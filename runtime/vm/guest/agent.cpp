@@ -1,0 +1,266 @@
+#include "runtime/vm/guest/agent.hpp"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <iterator>
+#include <nlohmann/json.hpp>
+
+#include "runtime/guard/shared/record.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr const char* thaw_command = "guest-fsfreeze-thaw";
+
+std::string line_for_agent(const std::string& command, const std::string& arguments) {
+  return R"({"execute":")" + command + '"' +
+         (arguments.empty() ? "" : R"(,"arguments":)" + arguments) + "}\n";
+}
+
+agent_answer not_answered(errc code, const char* why) {
+  return tl::unexpected(make_error(code, why));
+}
+
+}  // namespace
+
+// ------------------------------------------------------------------ what it says
+
+bool agent_listens(const std::string& chardevs) {
+  const auto all = nlohmann::json::parse(chardevs, nullptr, false);
+  return all.is_array() && std::any_of(all.begin(), all.end(), [](const nlohmann::json& one) {
+           return one.is_object() && one.value("label", nlohmann::json{}) == "agent" &&
+                  one.value("frontend-open", nlohmann::json{}) == true;
+         });
+}
+
+bool agent_reader::keeps(char c) noexcept {
+  const bool is_quote = c == '"' && !escaped_;
+  escaped_ = c == '\\' && !escaped_;
+  if (!text_bytes_) ++structure_bytes_;
+  if (!is_quote) return !text_bytes_ || ++*text_bytes_ <= text_max_bytes;
+  if (text_bytes_)
+    text_bytes_.reset();
+  else
+    text_bytes_ = 0;
+  return true;
+}
+
+std::vector<qmp_message> agent_reader::feed(std::string_view bytes) {
+  std::vector<qmp_message> out;
+  for (const char c : bytes) {
+    if (c == '\n') {
+      const bool fits = line_.size() < line_max_bytes && structure_bytes_ <= structure_max_bytes;
+      out.push_back(fits ? parse_qmp(line_) : qmp_message{});
+      *this = agent_reader{};
+    } else if (keeps(c) && line_.size() < line_max_bytes) {
+      line_ += c;
+    }
+  }
+  return out;
+}
+
+// ------------------------------------------------------------------ who asks
+
+void guest_agent::ask(agent_question question, agent_handler done, std::uint64_t now_ms) {
+  if (waiting_.size() >= waiting_max)
+    return done(not_answered(errc::unavailable, "too many questions wait for the guest's agent"));
+  const auto until_ms = now_ms + question.within_ms;
+  waiting_.push_back({std::move(question), std::move(done), until_ms, false});
+  due_ms_ = now_ms;
+}
+
+void guest_agent::connect(std::uint64_t now_ms) {
+  if (fd_) return;
+  auto fd = connect_unix(directory_, name_of::agent);
+  if (!fd) return;
+  fd_ = std::move(*fd);
+  watch_(fd_.get());
+  used_ms_ = now_ms;
+}
+
+void guest_agent::ask_first(agent_question question, agent_handler done, std::uint64_t now_ms) {
+  const auto until_ms = now_ms + question.within_ms;
+  waiting_.push_front({std::move(question), std::move(done), until_ms, true});
+  due_ms_ = now_ms;
+}
+
+/// A freeze or a thaw that still waits for its turn would come behind the new one, and undo it.
+void guest_agent::begin_round() {
+  ++round_;
+  holds_ = true;
+  thaw_ms_.reset();
+  std::erase_if(waiting_, [](const asked& one) { return one.is_about_freezing; });
+}
+
+/// It need not outlast a power cut: the guest does not either.
+std::string guest_agent::debt_path() const { return directory_ + "/thaw-owed"; }
+
+void guest_agent::forget_thaw() const { ::unlink(debt_path().c_str()); }
+
+void guest_agent::resume(std::uint64_t now_ms) {
+  if (!holds_ && !thaw_ms_ && ::access(debt_path().c_str(), F_OK) == 0) thaw(now_ms);
+}
+
+void guest_agent::freeze(std::uint64_t now_ms) {
+  const unique_fd debt{::open(debt_path().c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600)};
+  begin_round();
+  frozen_.reset();
+  ask_first(
+      {.command = "guest-fsfreeze-freeze"},
+      [this](const agent_answer& file_systems) { frozen_ = file_systems && *file_systems != "0"; },
+      now_ms);
+}
+
+void guest_agent::thaw(std::uint64_t now_ms) {
+  now_ms_ = now_ms;
+  begin_round();
+  ask_thaw(thaws_max);
+}
+
+void guest_agent::ask_thaw(int tries_left) {
+  ask_first(
+      {.command = thaw_command, .within_ms = thaw_again_ms},
+      [this, tries_left, round = round_](const agent_answer& a) {
+        if (round != round_) return;
+        const bool is_unheard =
+            !a && (a.error().code == errc::timeout || a.error().code == errc::unavailable);
+        holds_ = holds_ && is_unheard && tries_left > 1;
+        if (holds_)
+          ask_thaw(tries_left - 1);
+        else if (is_unheard)  // it may be paused, or still be busy with the freeze
+          thaw_ms_ = now_ms_ + thaw_later_ms;
+        else
+          forget_thaw();
+      },
+      now_ms_);
+}
+
+void guest_agent::reset() {
+  ++round_;
+  thaw_ms_.reset();
+  if (std::exchange(holds_, false) && fd_) {
+    unsent_ += line_for_agent(thaw_command, {});  // nobody may be there to try again
+    write();
+  }
+  hang_up();
+  const auto gone = not_answered(errc::unavailable, "the guest has ended, or its node does");
+  const auto all = std::exchange(waiting_, {});
+  finish(gone);
+  for (const auto& one : all) one.done(gone);
+}
+
+// ------------------------------------------------------------------ one after the other
+
+void guest_agent::work(std::uint64_t now_ms) {
+  now_ms_ = now_ms;
+  due_ms_.reset();
+  read();
+  if (current_ && now_ms >= current_->until_ms) {
+    hang_up();
+    finish(not_answered(errc::timeout, "the guest's agent does not answer"));
+  }
+  give_up_waiting();
+  if (thaw_ms_ && now_ms >= *thaw_ms_) {
+    thaw_ms_.reset();
+    ask_thaw(1);
+  }
+  begin_next();
+  write();
+  if (!current_ && !holds_ && now_ms >= used_ms_ + idle_ms) hang_up();
+}
+
+std::optional<std::uint64_t> guest_agent::deadline() const {
+  std::uint64_t at = std::min(due_ms_.value_or(UINT64_MAX), thaw_ms_.value_or(UINT64_MAX));
+  if (current_)
+    at = std::min(at, current_->until_ms);
+  else if (fd_ && !holds_)
+    at = std::min(at, used_ms_ + idle_ms);
+  for (const auto& one : waiting_) at = std::min(at, one.until_ms);
+  return at == UINT64_MAX ? std::nullopt : std::optional{at};
+}
+
+void guest_agent::give_up_waiting() {
+  const auto late =
+      std::stable_partition(waiting_.begin(), waiting_.end(),
+                            [this](const asked& one) { return now_ms_ < one.until_ms; });
+  const std::vector<asked> all(std::make_move_iterator(late),
+                               std::make_move_iterator(waiting_.end()));
+  waiting_.erase(late, waiting_.end());
+  for (const auto& one : all)
+    one.done(not_answered(errc::unavailable, "the guest's agent is busy"));
+}
+
+void guest_agent::begin_next() {
+  if (current_ || waiting_.empty() || (holds_ && !waiting_.front().is_about_freezing)) return;
+  current_ = std::move(waiting_.front());
+  waiting_.pop_front();
+  current_->until_ms = now_ms_ + current_->question.within_ms;
+  lines_ = 0;
+  if (in_step_) return send_question();
+  connect(now_ms_);
+  if (!fd_) return;  // as an agent that says nothing: who tries again does not turn in circles
+  sync_ = std::max(sync_ + 1, now_ms_);  // another one than that of an earlier process
+  // The first byte makes the agent drop half a question.
+  unsent_ = "\xff" + line_for_agent("guest-sync", R"({"id":)" + std::to_string(sync_) + "}");
+}
+
+void guest_agent::send_question() {
+  unsent_ += line_for_agent(current_->question.command, current_->question.arguments);
+}
+
+void guest_agent::write() {
+  while (fd_ && !unsent_.empty()) {
+    const ssize_t n =
+        ::send(fd_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (n < 0 && errno == EINTR) continue;
+    if (n <= 0) return;  // it is full; or it has ended, which read() finds
+    unsent_.erase(0, static_cast<std::size_t>(n));
+  }
+}
+
+void guest_agent::read() {
+  constexpr int blocks_at_once = 16;
+  std::array<char, 16384> block{};
+  for (int blocks = 0; fd_ && blocks < blocks_at_once; ++blocks) {
+    const ssize_t n = ::recv(fd_.get(), block.data(), block.size(), MSG_DONTWAIT);
+    if (n < 0 && errno == EINTR) continue;
+    if (n < 0 && errno == EAGAIN) return;
+    if (n <= 0) return hang_up();
+    const std::string_view bytes{block.data(), static_cast<std::size_t>(n)};
+    lines_ += static_cast<std::size_t>(std::ranges::count(bytes, '\n'));
+    if (lines_ > lines_max) return hang_up();  // all VMs of the node share this thread
+    for (const auto& m : reader_.feed(bytes)) hear(m);
+  }
+  if (fd_) due_ms_ = now_ms_ + 1;  // a guest that talks without end keeps nobody waiting
+}
+
+void guest_agent::hear(const qmp_message& m) {
+  if (!current_) return;
+  if (!in_step_) {
+    in_step_ = m.kind == qmp_kind::result && m.text == std::to_string(sync_);
+    if (in_step_) send_question();
+  } else if (m.kind == qmp_kind::result) {
+    finish(m.text);
+  } else if (m.kind == qmp_kind::failure) {
+    finish(tl::unexpected(make_error(errc::invalid_argument, m.text)));
+  }
+}
+
+void guest_agent::finish(const agent_answer& answer) {
+  used_ms_ = now_ms_;
+  if (const auto one = std::exchange(current_, std::nullopt)) one->done(answer);
+}
+
+void guest_agent::hang_up() {
+  fd_.reset();
+  reader_ = agent_reader{};
+  unsent_.clear();
+  in_step_ = false;
+}
+
+}  // namespace blixard::vm

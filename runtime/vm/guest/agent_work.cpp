@@ -1,0 +1,223 @@
+#include "runtime/vm/guest/agent_work.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+#include <vector>
+
+#include "messages/guest_limits.hpp"
+#include "runtime/base/text/base64.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+static_assert(agent_reader::text_max_bytes / 4 * 3 > guest_limits::output_bytes,
+              "what the reader has cut is seen to be too long");
+
+constexpr std::uint64_t status_every_max_ms = 500;
+constexpr std::uint64_t kill_takes_ms = 200;
+/// For an answer that may be long: the agent sends up to 32 MiB of output.
+constexpr std::uint64_t long_answer_ms = 30'000;
+
+/// Ends process $1 and its descendants, if that is still a child of the agent's.
+constexpr const char* kill_script =
+    R"(end() { kill -STOP $1; for c in $(cat /proc/$1/task/*/children); do end $c; done; )"
+    R"(kill -KILL $1; }; grep -q "^PPid:.$PPID\$" /proc/$1/status && end $1)";
+
+std::string as_arguments(const json& j) {
+  return j.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+json member_of(const json& object, const char* key) {
+  return object.is_object() ? object.value(key, json{}) : json{};
+}
+
+std::optional<std::int64_t> integer_in(const json& j) {
+  return j.is_number_integer() ? std::optional{j.get<std::int64_t>()} : std::nullopt;
+}
+
+std::optional<std::int64_t> pid_in(const agent_answer& a) {
+  return a ? integer_in(member_of(json::parse(*a, nullptr, false), "pid")) : std::nullopt;
+}
+
+std::string bytes_in(const json& j) {
+  return j.is_string() ? bytes_of_base64(j.get_ref<const std::string&>()).value_or("") : "";
+}
+
+tl::unexpected<error> senseless_answer() {
+  return tl::unexpected(make_error(errc::invalid_argument, "its answer makes no sense"));
+}
+
+guest_command::outcome output_in(const json& status) {
+  constexpr std::uint32_t by_signal = 128;
+  const auto code = integer_in(member_of(status, "exitcode"));
+  const auto signal = integer_in(member_of(status, "signal"));
+  if (!code && !signal) return senseless_answer();
+  pb::GuestOutput out;
+  out.set_ended(true);
+  out.set_signal(static_cast<std::uint32_t>(signal.value_or(0)));
+  out.set_exit_code(signal ? by_signal + out.signal() % by_signal
+                           : static_cast<std::uint32_t>(code.value_or(0)));
+  const auto take = [&](const char* data, const char* truncated) {
+    auto bytes = bytes_in(member_of(status, data));
+    if (bytes.size() > guest_limits::output_bytes || member_of(status, truncated) == true)
+      out.set_truncated(true);
+    bytes.resize(std::min(bytes.size(), guest_limits::output_bytes));
+    return bytes;
+  };
+  out.set_out(take("out-data", "out-truncated"));
+  out.set_err(take("err-data", "err-truncated"));
+  return out;
+}
+
+}  // namespace
+
+void agent_call::ask(agent_question question) {
+  answer_ = std::make_shared<std::optional<agent_answer>>();
+  by_(std::move(question), [to = answer_](const agent_answer& a) { *to = a; });
+}
+
+std::optional<agent_answer> agent_call::take() {
+  if (!is_answered()) return std::nullopt;
+  return std::move(*std::exchange(answer_, nullptr));
+}
+
+// ------------------------------------------------------------------ a command
+
+guest_command::guest_command(ask_agent by, const pb::GuestExec& order, output what,
+                             std::uint64_t now_ms)
+    : call_(std::move(by)),
+      answer_within_ms_(what == output::kept ? long_answer_ms : order.timeout_ms()),
+      until_ms_(now_ms + order.timeout_ms()) {
+  json arguments{{"path", order.argv(0)},
+                 {"arg", std::vector<std::string>(order.argv().begin() + 1, order.argv().end())},
+                 {"capture-output", what == output::kept}};
+  if (!order.input().empty()) arguments["input-data"] = base64_of(order.input());
+  agent_question question{.command = "guest-exec", .arguments = as_arguments(arguments)};
+  if (what == output::dropped) question.within_ms = answer_within_ms_;
+  call_.ask(std::move(question));
+}
+
+std::optional<std::uint64_t> guest_command::deadline() const {
+  if (call_.is_answered() && !end_) return 0;
+  return end_ || call_.is_open() ? std::nullopt : std::optional{next_ms_};
+}
+
+void guest_command::ask_status(std::int64_t pid) {
+  call_.ask({"guest-exec-status", as_arguments({{"pid", pid}}), answer_within_ms_});
+}
+
+void guest_command::work(std::uint64_t now_ms) {
+  if (end_) return;
+  if (const auto a = call_.take()) {
+    if (stage_ == stage::starting) return started(*a, now_ms);
+    if (stage_ == stage::running) return looked(*a, now_ms);
+    killer_pid_ = pid_in(*a);
+    next_ms_ = now_ms + kill_takes_ms;
+  }
+  if (call_.is_open() || now_ms < next_ms_) return;
+  ask_status(pid_);
+  if (stage_ != stage::killing) return;
+  // The agent remembers a command until somebody has asked for its end.
+  if (killer_pid_) ask_status(*killer_pid_);
+  end_ = tl::unexpected(make_error(errc::cancelled, killer_pid_ ? "was killed" : "may still run"));
+}
+
+void guest_command::started(const agent_answer& a, std::uint64_t now_ms) {
+  const auto pid = pid_in(a);
+  if (!pid) {
+    end_ = a ? senseless_answer() : tl::unexpected<error>(a.error());
+    return;
+  }
+  pid_ = *pid;
+  stage_ = stage::running;
+  next_ms_ = now_ms + pause_ms_;
+}
+
+void guest_command::looked(const agent_answer& a, std::uint64_t now_ms) {
+  const auto status = a ? json::parse(*a, nullptr, false) : json{};
+  const auto code = a ? errc::ok : a.error().code;
+  if (member_of(status, "exited") == true) {
+    end_ = output_in(status);
+  } else if (code == errc::invalid_argument || code == errc::unsupported) {
+    end_ = tl::unexpected(make_error(errc::connection_lost, a.error().message));
+  } else if (now_ms < until_ms_) {
+    pause_ms_ = std::min(2 * pause_ms_, status_every_max_ms);
+    next_ms_ = std::min(now_ms + pause_ms_, until_ms_);
+  } else if (!a) {
+    end_ = tl::unexpected(a.error());
+  } else {
+    stage_ = stage::killing;
+    const std::vector<std::string> words{"-c", kill_script, "sh", std::to_string(pid_)};
+    call_.ask({.command = "guest-exec",
+               .arguments = as_arguments({{"path", "/bin/sh"}, {"arg", words}})});
+  }
+}
+
+// ------------------------------------------------------------------ a piece of a file
+
+file_piece::file_piece(ask_agent by, pb::GuestFile order)
+    : call_(std::move(by)), order_(std::move(order)) {
+  const char* mode = order_.read_bytes() != 0 ? "rb" : "r+b";
+  call_.ask({.command = "guest-file-open",
+             .arguments = as_arguments({{"path", order_.path()}, {"mode", mode}})});
+}
+
+void file_piece::ask(stage next, const char* command, const std::string& more_arguments) {
+  stage_ = next;
+  call_.ask(
+      {command, R"({"handle":)" + std::to_string(handle_) + more_arguments + "}", long_answer_ms});
+}
+
+void file_piece::work() {
+  const auto a = call_.take();
+  if (!a) return;
+  const auto before = stage_;
+  if (*a)
+    go_on(**a);
+  else if (result_)
+    result_ = tl::unexpected(a->error());
+  if (call_.is_open()) return;
+  if (before == stage::opening || before == stage::closing)
+    end_ = std::move(result_);
+  else
+    ask(stage::closing, "guest-file-close", {});
+}
+
+void file_piece::go_on(const std::string& answer) {
+  const auto said = json::parse(answer, nullptr, false);
+  const bool reads = order_.read_bytes() != 0;
+  switch (stage_) {
+    case stage::opening:
+      if (const auto handle = integer_in(said)) {
+        handle_ = *handle;
+        return ask(stage::seeking, "guest-file-seek",
+                   R"(,"whence":0,"offset":)" + std::to_string(order_.offset()));
+      }
+      result_ = senseless_answer();
+      return;
+    case stage::seeking:
+      if (reads)
+        return ask(stage::moving, "guest-file-read",
+                   R"(,"count":)" + std::to_string(order_.read_bytes()));
+      return ask(stage::moving, "guest-file-write",
+                 R"(,"buf-b64":")" + base64_of(order_.data()) + '"');
+    case stage::moving: {
+      if (reads) result_->set_data(bytes_in(member_of(said, "buf-b64")));
+      const auto bytes = reads ? result_->data().size() : order_.data().size();
+      result_->set_bytes(bytes);
+      if (integer_in(member_of(said, "count")) != static_cast<std::int64_t>(bytes) ||
+          result_->data().size() > order_.read_bytes())
+        result_ = reads ? senseless_answer()
+                        : tl::unexpected<error>(make_error(
+                              errc::invalid_argument, "not all was written: is its disk full?"));
+      return;
+    }
+    case stage::closing:
+      return;
+  }
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,359 @@
+#include "runtime/vm/guest/guest_identity.hpp"
+
+#include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/base/text/ipv6.hpp"
+#include "runtime/vm/clone_tool/embedded.hpp"
+#include "runtime/vm/clone_tool/protocol.hpp"
+
+namespace blixard::vm {
+
+class identity_step::talk {
+ public:
+  virtual ~talk() = default;
+  virtual void work(std::uint64_t now_ms) = 0;
+  [[nodiscard]] virtual std::optional<std::uint64_t> deadline() const = 0;
+
+  std::optional<outcome> end;
+
+ protected:
+  void fail(pb::Why::Code code, std::string_view said = {}) {
+    pb::Why why;
+    why.set_code(code);
+    // It may be the guest's word, and a record takes only UTF-8.
+    for (const char c : said.substr(0, keeper::answer_max_bytes))
+      why.mutable_said()->push_back(c >= ' ' && c <= '~' ? c : '?');
+    end = tl::unexpected(std::move(why));
+  }
+};
+
+namespace {
+
+using nlohmann::json;
+
+constexpr std::size_t machine_id_bytes = 16;
+constexpr std::size_t fresh_bytes = sizeof(keeper::order::entropy) + machine_id_bytes;
+/// For one answer: fifty copies may share a processor.
+constexpr std::uint64_t patience_ms = 60'000;
+
+constexpr std::array needed_commands{"guest-exec",      "guest-exec-status", "guest-file-open",
+                                     "guest-file-read", "guest-file-write",  "guest-file-close"};
+
+constexpr std::uint32_t other_system = 64;
+/// Puts its input where programs may run, and runs it. $0 is the keeper's folder.
+constexpr const char* loader = R"sh(
+system=$(uname -sm); [ "$system" = "Linux x86_64" ] || { echo "$system"; exit 64; }
+umask 077; mkdir -p "$0" && new=$0/keeper.$$ && cat >"$new" && chmod 700 "$new" || exit
+for place in /run /dev/shm /tmp /var/tmp; do
+  [ -x "$new" ] || { next=$(mktemp "$place/keeper.XXXXXX") && mv "$new" "$next" && new=$next; }
+done
+exec "$new" "$@")sh";
+
+/// As much as has room; a text keeps its zero.
+template <class byte, std::size_t size>
+void put(std::array<byte, size>& to, std::string_view from) {
+  std::copy_n(from.begin(), std::min(from.size(), std::is_same_v<byte, char> ? size - 1 : size),
+              to.begin());
+}
+
+keeper::order order_for(keeper::verb what, const guest_identity& who) {
+  keeper::order out{.what = what, .hold_ms = identity_step::hold_ms};
+  constexpr std::size_t hostname_max = 64;  // of Linux
+  put(out.hostname, std::string_view{who.hostname}.substr(0, hostname_max));
+  put(out.instance_id, who.uuid);
+  out.link_count = static_cast<std::uint32_t>(std::min(who.links.size(), keeper::links_max));
+  for (std::size_t i = 0; i < out.link_count; ++i) {
+    const auto& from = who.links[i];
+    auto& to = out.links.at(i);
+    put(to.mac, from.mac);
+    put(to.network, from.network);
+    const auto address = parse_ipv4(from.address).value_or(0);
+    for (std::size_t k = 0; k < to.address.size(); ++k)
+      to.address.at(k) = static_cast<std::uint8_t>(address >> (24 - 8 * k));
+    to.address6 = parse_ipv6(from.address6).value_or(ipv6{});
+  }
+  return out;
+}
+
+std::string_view bytes_of_order(const keeper::order& order) {
+  return {reinterpret_cast<const char*>(&order), sizeof order};
+}
+
+json field_of(const json& object, const char* key) {
+  return object.is_object() ? object.value(key, json{}) : json{};
+}
+
+/// By the answer to `guest-info`. Empty: it has all that is needed.
+std::string forbidden_command(const std::string& info) {
+  const auto all = field_of(json::parse(info, nullptr, false), "supported_commands");
+  for (const char* name : needed_commands) {
+    if (std::none_of(all.begin(), all.end(), [&](const json& one) {
+          return field_of(one, "name") == name && field_of(one, "enabled") == true;
+        }))
+      return name;
+  }
+  return {};
+}
+
+std::string_view first_line_of(std::string_view text) { return text.substr(0, text.find('\n')); }
+
+/// guest-info ─► the command that starts the keeper
+class preparation final : public identity_step::talk {
+ public:
+  preparation(ask_agent by, const guest_identity& source, std::uint64_t now_ms)
+      : by_(std::move(by)), call_(by_), until_ms_(now_ms + identity_step::within_ms) {
+    const auto order = order_for(keeper::verb::hold, source);
+    for (const char* word : {"/bin/sh", "-c", loader, keeper::folder}) exec_.add_argv(word);
+    exec_.add_argv(hex_of(bytes_of_order(order)));
+    exec_.add_argv(std::string{keeper::script()});
+    exec_.set_input(std::string{keeper::program()});
+    exec_.set_timeout_ms(patience_ms);
+    if (exec_.input().empty())
+      fail(pb::Why::GUEST_NOT_HELD, "this node was not built for x86-64");
+    else if (source.links.size() > keeper::links_max)
+      fail(pb::Why::GUEST_NOT_HELD, "it has too many links");
+    else
+      call_.ask({.command = "guest-info", .within_ms = patience_ms / 4});
+  }
+
+  void work(std::uint64_t now_ms) override {
+    if (const auto info = call_.take()) informed(*info, now_ms);
+    if (command_) command_->work(now_ms);
+    if (command_ && command_->end()) ran(*command_->end());
+    if (!end && now_ms >= until_ms_) fail(pb::Why::GUEST_NOT_HELD, "its agent does not answer");
+  }
+
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
+    if (call_.is_answered()) return 0;
+    return std::min(until_ms_, command_ ? command_->deadline().value_or(until_ms_) : until_ms_);
+  }
+
+ private:
+  void informed(const agent_answer& info, std::uint64_t now_ms) {
+    if (!info && info.error().code == errc::unsupported) return fail(pb::Why::COPIES_NEED_AGENT);
+    if (!info) return fail(pb::Why::GUEST_NOT_HELD, info.error().message);
+    if (const auto name = forbidden_command(*info); !name.empty())
+      return fail(pb::Why::AGENT_FORBIDS, name);
+    command_.emplace(by_, exec_, guest_command::output::kept, now_ms);
+  }
+
+  void ran(const guest_command::outcome& result) {
+    if (!result) {
+      const auto code = result.error().code;
+      const auto& message = result.error().message;
+      if (code == errc::invalid_argument && message.find("No such file") != std::string::npos)
+        return fail(pb::Why::COPIES_NEED_LINUX, "it has no /bin/sh");
+      return fail(pb::Why::GUEST_NOT_HELD,
+                  code == errc::cancelled ? "it has taken too long" : message);
+    }
+    if (result->exit_code() == other_system)
+      return fail(pb::Why::COPIES_NEED_LINUX, first_line_of(result->out()));
+    if (result->out() == keeper::done) {
+      end.emplace();
+      return;
+    }
+    const auto said = first_line_of(result->out().empty() ? result->err() : result->out());
+    fail(pb::Why::GUEST_NOT_HELD, said.empty() ? "what was to hold them has ended" : said);
+  }
+
+  ask_agent by_;
+  agent_call call_;
+  std::uint64_t until_ms_;
+  pb::GuestExec exec_;
+  std::optional<guest_command> command_;
+};
+
+/// An order to the keeper, by files: that takes no new process in the guest. Its answer is opened
+/// first, since the keeper removes both when it is done.
+///
+///   open answer ─► open orders ─► write ─► close ─► read, until there is something ─► close
+class ordering final : public identity_step::talk {
+ public:
+  ordering(ask_agent by, const keeper::order& order, std::uint64_t now_ms)
+      : call_(std::move(by)), order_(order), began_ms_(now_ms) {
+    ask(now_ms);
+  }
+
+  void work(std::uint64_t now_ms) override {
+    if (const auto a = call_.take()) *a ? heard(**a, now_ms) : missed(a->error(), now_ms);
+    if (!end && now_ms >= until_ms()) give_up("it has taken too long");
+    if (!end && !call_.is_open() && now_ms >= next_ms_) ask(now_ms);
+  }
+
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override {
+    if (call_.is_answered()) return 0;
+    return call_.is_open() ? until_ms() : std::min(next_ms_, until_ms());
+  }
+
+ private:
+  enum class stage : std::uint8_t { opening_answer, opening_orders, writing, closing, reading };
+  static constexpr std::uint64_t pause_min_ms = 25;
+  static constexpr std::uint64_t pause_max_ms = 500;
+  /// QEMU says that the agent listens only a moment after a copy has begun to run.
+  static constexpr std::uint64_t agent_appears_ms = 10'000;
+
+  [[nodiscard]] std::uint64_t until_ms() const { return began_ms_ + identity_step::within_ms; }
+  [[nodiscard]] bool renews() const { return order_.what == keeper::verb::renew; }
+
+  void ask(const char* command, const json& arguments) {
+    call_.ask({command, arguments.dump(), patience_ms});
+  }
+
+  void ask(std::uint64_t now_ms) {
+    switch (stage_) {
+      case stage::opening_answer:
+        return ask("guest-file-open", {{"path", keeper::answer_path}, {"mode", "r"}});
+      case stage::opening_orders:
+        return ask("guest-file-open", {{"path", keeper::orders_path}, {"mode", "r+"}});
+      case stage::writing: {
+        auto order = order_;
+        order.unix_ms += now_ms - began_ms_;
+        return ask("guest-file-write",
+                   {{"handle", *orders_}, {"buf-b64", base64_of(bytes_of_order(order))}});
+      }
+      case stage::closing:
+        return ask("guest-file-close", {{"handle", *orders_}});
+      case stage::reading:
+        return ask("guest-file-read", {{"handle", *answer_}, {"count", keeper::answer_max_bytes}});
+    }
+  }
+
+  void heard(const std::string& answer, std::uint64_t now_ms) {
+    const auto said = json::parse(answer, nullptr, false);
+    switch (stage_) {
+      case stage::opening_answer:
+      case stage::opening_orders:
+        if (!said.is_number_integer()) return give_up("its agent's answer makes no sense");
+        (answer_ ? orders_ : answer_) = said.get<std::int64_t>();
+        stage_ = orders_ ? stage::writing : stage::opening_orders;
+        return;
+      case stage::writing:
+        stage_ = stage::closing;
+        return;
+      case stage::closing:
+        orders_.reset();
+        stage_ = stage::reading;
+        return pause(now_ms);
+      case stage::reading: {
+        const auto data = field_of(said, "buf-b64");
+        const auto text = bytes_of_base64(data.is_string() ? data.get<std::string>() : "");
+        if (!text || text->empty()) return pause(now_ms);
+        return *text == keeper::done ? succeed() : give_up(*text);
+      }
+    }
+  }
+
+  void missed(const error& why, std::uint64_t now_ms) {
+    const bool opens = stage_ == stage::opening_answer || stage_ == stage::opening_orders;
+    const bool is_absent = why.code == errc::unsupported;
+    if (why.code == errc::unavailable ||
+        (is_absent && renews() && now_ms < began_ms_ + agent_appears_ms))
+      return pause(now_ms);
+    if (!opens || (why.code != errc::invalid_argument && !is_absent)) return give_up(why.message);
+    if (!renews()) return succeed();  // nobody holds them
+    give_up(is_absent ? why.message : "its programs were not held when its memory was saved");
+  }
+
+  /// Asking takes the guest's time, too: the longer it has taken, the more seldom.
+  void pause(std::uint64_t now_ms) {
+    next_ms_ = now_ms + std::clamp((now_ms - began_ms_) / 8, pause_min_ms, pause_max_ms);
+  }
+
+  void close_files() {
+    for (const auto& handle : {orders_, answer_})
+      if (handle) ask("guest-file-close", {{"handle", *handle}});
+  }
+
+  void succeed() {
+    close_files();
+    end.emplace();
+  }
+
+  void give_up(std::string_view said) {
+    close_files();
+    fail(renews() ? pb::Why::GUEST_NOT_RENEWED : pb::Why::GUEST_NOT_RELEASED, said);
+  }
+
+  agent_call call_;
+  keeper::order order_;
+  std::uint64_t began_ms_;
+  std::uint64_t next_ms_ = 0;
+  stage stage_ = stage::opening_answer;
+  std::optional<std::int64_t> answer_;  // the agent's handles
+  std::optional<std::int64_t> orders_;
+};
+
+}  // namespace
+
+guest_identity identity_of(const pb::Vm& vm, std::string uuid, bool has_links) {
+  const auto& wanted = vm.spec().first_boot().hostname();
+  guest_identity out{.uuid = std::move(uuid),
+                     .hostname = wanted.empty() ? vm.spec().name() : wanted};
+  if (!has_links) return out;
+  out.links.reserve(static_cast<std::size_t>(vm.nics_size()));
+  for (const auto& nic : vm.nics())
+    out.links.push_back({nic.mac(), nic.network(), nic.address(), nic.address6()});
+  return out;
+}
+
+fresh_start fresh_start::now() {
+  fresh_start out{.unix_ms = static_cast<std::uint64_t>(unix_time_ms())};
+  while (out.random.size() < fresh_bytes) {
+    const auto bits = random_bits();
+    out.random.append(reinterpret_cast<const char*>(&bits), sizeof bits);
+  }
+  return out;
+}
+
+identity_step identity_step::prepare(ask_agent by, const guest_identity& source,
+                                     std::uint64_t now_ms) {
+  return identity_step{std::make_unique<preparation>(std::move(by), source, now_ms)};
+}
+
+identity_step identity_step::release(ask_agent by, std::uint64_t now_ms) {
+  const auto fresh = fresh_start::now();
+  keeper::order order{.what = keeper::verb::release, .unix_ms = fresh.unix_ms};
+  put(order.entropy, fresh.random);
+  return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
+}
+
+identity_step identity_step::renew(ask_agent by, const guest_identity& copy,
+                                   const fresh_start& fresh, std::uint64_t now_ms) {
+  CHECK_EQ(fresh.random.size(), fresh_bytes);
+  auto order = order_for(keeper::verb::renew, copy);
+  order.unix_ms = fresh.unix_ms;
+  put(order.entropy, fresh.random);
+  put(order.machine_id, hex_of(std::string_view{fresh.random}.substr(order.entropy.size())));
+  return identity_step{std::make_unique<ordering>(std::move(by), order, now_ms)};
+}
+
+identity_step::identity_step(std::unique_ptr<talk> how) : talk_(std::move(how)) {}
+identity_step::identity_step(identity_step&&) noexcept = default;
+identity_step& identity_step::operator=(identity_step&&) noexcept = default;
+identity_step::~identity_step() = default;
+
+void identity_step::work(std::uint64_t now_ms) {
+  if (!talk_->end) talk_->work(now_ms);
+}
+
+std::optional<std::uint64_t> identity_step::deadline() const {
+  return talk_->end ? std::nullopt : talk_->deadline();
+}
+
+const std::optional<identity_step::outcome>& identity_step::end() const noexcept {
+  return talk_->end;
+}
+
+}  // namespace blixard::vm

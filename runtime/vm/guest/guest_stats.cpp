@@ -1,0 +1,79 @@
+#include "runtime/vm/guest/guest_stats.hpp"
+
+#include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <string>
+
+namespace blixard::vm {
+namespace {
+
+/// QEMU says "not known" with all bits set.
+constexpr std::uint64_t amount_max = std::uint64_t{1} << 62U;
+constexpr std::size_t info_max_bytes = std::size_t{256} * 1024;
+/// They cannot be written, and are always full.
+constexpr std::array<std::string_view, 7> read_only_types{"squashfs", "iso9660", "udf", "erofs",
+                                                          "cramfs",   "CDFS",    "UDF"};
+
+std::optional<std::uint64_t> amount_in(const nlohmann::json& object, const char* key) {
+  const auto found = object.find(key);
+  if (found == object.end() || !found->is_number_unsigned()) return std::nullopt;
+  const auto amount = found->get<std::uint64_t>();
+  return amount <= amount_max ? std::optional{amount} : std::nullopt;
+}
+
+/// Its beginning, with a question mark for each byte that is no printable ASCII.
+std::string plain_text_in(const nlohmann::json& object, const char* key) {
+  const auto found = object.find(key);
+  if (found == object.end() || !found->is_string()) return {};
+  auto text = found->get_ref<const std::string&>().substr(0, mount_max_bytes);
+  std::ranges::replace_if(
+      text, [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text;
+}
+
+double share_used(const pb::GuestFileSystem& one) {
+  return static_cast<double>(one.used_bytes()) / static_cast<double>(one.size_bytes());
+}
+
+}  // namespace
+
+std::optional<guest_memory> guest_memory_in(std::string_view stats) {
+  const auto said = nlohmann::json::parse(stats, nullptr, false);
+  const auto numbers = said.find("stats");
+  if (numbers == said.end()) return std::nullopt;
+  const auto at = amount_in(said, "last-update");
+  const auto total = amount_in(*numbers, "stat-total-memory");
+  const auto available = amount_in(*numbers, "stat-available-memory");
+  if (at.value_or(0) == 0 || !total || !available || *available >= *total) return std::nullopt;
+  return guest_memory{*total - *available, *at};
+}
+
+std::vector<pb::GuestFileSystem> file_systems_in(std::string_view info) {
+  std::vector<pb::GuestFileSystem> out;
+  if (info.size() > info_max_bytes) return out;
+  const auto all = nlohmann::json::parse(info, nullptr, false);
+  if (!all.is_array()) return out;
+  std::set<std::string> devices;
+  std::set<std::string> mounts;
+  for (const auto& one : all) {
+    const auto used = amount_in(one, "used-bytes");
+    const auto size = amount_in(one, "total-bytes").value_or(0);
+    const auto mount = plain_text_in(one, "mountpoint");
+    if (!used || size == 0 || *used > size || mount.empty() ||
+        std::ranges::count(read_only_types, plain_text_in(one, "type")) != 0)
+      continue;
+    if (!devices.insert(plain_text_in(one, "name")).second || !mounts.insert(mount).second)
+      continue;
+    auto& kept = out.emplace_back();
+    kept.set_mount(mount);
+    kept.set_used_bytes(*used);
+    kept.set_size_bytes(size);
+  }
+  std::ranges::stable_sort(out, std::ranges::greater{}, share_used);
+  out.resize(std::min(out.size(), file_systems_max));
+  return out;
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,145 @@
+#include "runtime/vm/guest/port_check.hpp"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <charconv>
+#include <thread>
+
+#include "messages/domain/identity.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr std::size_t status_line_bytes = 12;  // "HTTP/1.1 200"
+
+unique_fd socket_in(const std::string& space) {
+  const auto make = [] {
+    return unique_fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
+  };
+  if (space.empty()) return make();
+  unique_fd out;
+  // There is no way back from there: a thread goes, and ends.
+  std::thread{[&] {
+    const unique_fd there{::open(space.c_str(), O_RDONLY | O_CLOEXEC)};
+    if (there && ::setns(there.get(), CLONE_NEWNET) == 0) out = make();
+  }}.join();
+  return out;
+}
+
+/// Else a host without a route to the VM would ask whoever has that address on its LAN. Linux
+/// before 5.7 allows it to root alone.
+bool keep_to_link(int fd, const std::string& link) {
+  const auto size = static_cast<socklen_t>(link.size());
+  return link.empty() || ::setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, link.data(), size) == 0 ||
+         errno == EPERM;
+}
+
+}  // namespace
+
+tl::expected<way_to_port, pb::Why> way_to_check(const pb::Vm& vm, const launch_plan& plan) {
+  const auto& check = vm.spec().health();
+  const auto port = static_cast<std::uint16_t>(check.port());
+  if (!vm.spec().process().argv().empty()) return way_to_port{INADDR_LOOPBACK, port, {}};
+  if (plan.backend != backend_kind::qemu)
+    return tl::unexpected(words::make_reason(pb::Why::NO_GUEST));
+  for (const auto& nic : vm.nics()) {
+    const auto address = parse_ipv4(nic.address());
+    const auto link = tap_name(made_mac_of(nic));
+    if (address && std::ranges::find(plan.taps, link) != plan.taps.end())
+      return way_to_port{*address, port, link};
+  }
+  // QEMU takes each connection to a port that it forwards, whoever listens behind it.
+  const bool forward_would_do = plan.taps.empty() && check.kind() == pb::HealthCheck::HTTP;
+  for (const auto& text : plan.forwards)
+    if (const auto forward = forward_in(text); forward_would_do && forward.guest == port)
+      return way_to_port{INADDR_LOOPBACK, forward.host, {}};
+  // Published ports do not serve: they open only once the check has passed.
+  for (const auto& wanted : vm.spec().ports())
+    for (const auto& text : plan.nat_ports)
+      if (const auto open = forward_in(text); forward_would_do && text.starts_with("tcp") &&
+                                              open.host == wanted.host() && open.guest == port)
+        return way_to_port{INADDR_LOOPBACK, open.host, {}};
+  return tl::unexpected(
+      words::make_reason(pb::Why::NO_WAY_TO_PORT, {port, forward_would_do ? 1U : 0U}));
+}
+
+std::uint32_t http_status_in(std::string_view head) noexcept {
+  constexpr std::size_t digits_at = 9;
+  if (head.size() < status_line_bytes || !head.starts_with("HTTP/1.") || head[digits_at - 1] != ' ')
+    return 0;
+  std::uint32_t status = 0;
+  const auto* end = head.data() + status_line_bytes;
+  return std::from_chars(head.data() + digits_at, end, status).ptr == end ? status : 0;
+}
+
+tl::expected<port_check, error> port_check::begin(const pb::HealthCheck& check,
+                                                  const way_to_port& way,
+                                                  const std::string& space) {
+  port_check out;
+  out.port_ = check.port();
+  out.fd_ = socket_in(way.link.empty() ? std::string{} : space);
+  if (!out.fd_ || !keep_to_link(out.fd(), way.link))
+    return tl::unexpected(system_error("cannot make a socket"));
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(way.port);
+  to.sin_addr.s_addr = htonl(way.address);
+  if (::connect(out.fd(), reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0) {
+    if (errno == ECONNREFUSED)
+      out.failed_ = errno;
+    else if (errno != EINPROGRESS)
+      return tl::unexpected(system_error("cannot connect"));
+  }
+  if (check.kind() == pb::HealthCheck::HTTP)
+    out.request_ = "GET " + check.path() + " HTTP/1.1\r\nHost: " + to_text(way.address) + ":" +
+                   std::to_string(way.port) +
+                   "\r\nUser-Agent: blixard-health\r\nAccept: */*\r\nConnection: close\r\n\r\n";
+  return out;
+}
+
+std::optional<pb::Why> port_check::result(std::uint64_t waited_ms) {
+  pollfd state{fd(), POLLOUT, 0};
+  if (!connected_ && failed_ == 0 && ::poll(&state, 1, 0) > 0) {
+    socklen_t size = sizeof failed_;
+    ::getsockopt(fd(), SOL_SOCKET, SO_ERROR, &failed_, &size);
+    connected_ = failed_ == 0;
+    // A new connection has room for all of it.
+    if (connected_) ::send(fd(), request_.data(), request_.size(), MSG_NOSIGNAL);
+  }
+  if (connected_ && request_.empty()) return pb::Why{};
+  const bool is_over = failed_ != 0 || (connected_ && read_answer());
+  if (!is_over && waited_ms == 0) return std::nullopt;
+  if (!head_.empty()) {
+    const auto status = http_status_in(head_);
+    if (status >= 200 && status < 400) return pb::Why{};
+    return words::make_reason(pb::Why::HTTP_STATUS, {port_, status});
+  }
+  if (is_over && (connected_ || failed_ == ECONNREFUSED || failed_ == ECONNRESET))
+    return words::make_reason(pb::Why::PORT_REFUSES, {port_});
+  return words::make_reason(pb::Why::PORT_SILENT, {port_, waited_ms});
+}
+
+bool port_check::read_answer() {
+  std::array<char, 4096> block{};
+  while (read_bytes_ < read_max_bytes) {
+    const ssize_t n = ::recv(fd(), block.data(), block.size(), 0);
+    if (n <= 0) return n == 0 || errno != EAGAIN;
+    const auto bytes = static_cast<std::size_t>(n);
+    head_.append(block.data(), std::min(bytes, status_line_bytes - head_.size()));
+    read_bytes_ += bytes;
+  }
+  return true;
+}
+
+}  // namespace blixard::vm

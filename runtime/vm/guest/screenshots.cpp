@@ -1,0 +1,114 @@
+#include "runtime/vm/guest/screenshots.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "runtime/base/os/entropy.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+
+void screen_pictures::take(const pb::ScreenCall& call, screen_answer done, std::uint64_t now_ms) {
+  if (call.id() != 0) {
+    const auto kept = std::ranges::find(kept_, call.id(), &picture::id);
+    if (kept == kept_.end())
+      return done(tl::unexpected(
+          make_error(errc::conflict, "the node does not have that picture any more", "try again")));
+    kept->kept_until_ms = now_ms + kept_ms;
+    budget_.has_arrived(call.id(), call.offset());
+    return done(piece_of(*kept, call.offset(), now_ms));
+  }
+  if (waiting_.size() >= waiting_max)
+    return done(tl::unexpected(error{.code = errc::overloaded,
+                                     .message = "too many wait for a picture of this screen",
+                                     .hint = "try again",
+                                     .retry_after_ms = pause_ms}));
+  auto place = budget_.admit_picture(now_ms);
+  if (!place) return done(tl::unexpected(std::move(place.error())));
+  waiting_.emplace_back(
+      [held = std::move(*place), tell = std::move(done)](auto got) { tell(std::move(got)); });
+  work(now_ms);
+}
+
+void screen_pictures::work(std::uint64_t now_ms) {
+  std::erase_if(kept_, [now_ms](const picture& p) { return p.kept_until_ms <= now_ms; });
+  if (!waiting_.empty() && served_.empty() && now_ms >= not_before_ms_) {
+    served_.swap(waiting_);
+    execute_("screendump", std::string{R"({"format": "png", "filename": ")"} + file_name + "\"}",
+             [this](const tl::expected<std::string, error>& said) {
+               if (said) {
+                 made_.emplace(open_dump());
+                 return;
+               }
+               made_.emplace(tl::unexpected(make_error(
+                   errc::invalid_state, "QEMU has made no picture: " + said.error().message)));
+             });
+  }
+  if (!made_) return;
+  hand_out(std::move(*made_), now_ms);
+  made_.reset();
+}
+
+tl::expected<screen_pictures::picture, error> screen_pictures::open_dump() const {
+  const auto path = directory_ + "/" + file_name;
+  picture made;
+  made.file = unique_fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)};
+  struct stat info {};
+  if (!made.file || ::fstat(made.file.get(), &info) != 0)
+    return tl::unexpected(system_error("cannot read the picture that QEMU has made"));
+  ::unlink(path.c_str());
+  made.id = random_bits() | 1U;
+  made.bytes = static_cast<std::uint64_t>(info.st_size);
+  return made;
+}
+
+void screen_pictures::hand_out(tl::expected<picture, error> made, std::uint64_t now_ms) {
+  not_before_ms_ = now_ms + pause_ms;
+  bool has_more = false;
+  for (const auto& done : std::exchange(served_, {})) {
+    auto first = made.and_then([&](const picture& p) { return piece_of(p, 0, now_ms); });
+    has_more = has_more || (first && first->data().size() < first->bytes());
+    done(std::move(first));
+  }
+  if (!has_more) return;
+  if (kept_.size() >= kept_max)
+    kept_.erase(std::ranges::min_element(kept_, {}, &picture::kept_until_ms));
+  made->kept_until_ms = now_ms + kept_ms;
+  kept_.push_back(std::move(*made));
+}
+
+tl::expected<pb::ScreenPiece, error> screen_pictures::piece_of(const picture& p,
+                                                               std::uint64_t offset,
+                                                               std::uint64_t now_ms) {
+  if (offset >= p.bytes)
+    return tl::unexpected(make_error(errc::invalid_argument, "the picture ends before that"));
+  std::string data(budget_.take(p.id, offset, p.bytes - offset, now_ms), '\0');
+  if (::pread(p.file.get(), data.data(), data.size(), static_cast<off_t>(offset)) !=
+      static_cast<ssize_t>(data.size()))
+    return tl::unexpected(system_error("cannot read the picture that QEMU has made"));
+  pb::ScreenPiece piece;
+  piece.set_id(p.id);
+  piece.set_bytes(p.bytes);
+  piece.set_data(std::move(data));
+  return piece;
+}
+
+void screen_pictures::end_all() {
+  const auto why = make_error(errc::invalid_state, "the VM has ended before there was a picture");
+  for (auto* all : {&served_, &waiting_})
+    for (const auto& done : std::exchange(*all, {})) done(tl::unexpected(why));
+  made_.reset();
+  kept_.clear();
+}
+
+std::optional<std::uint64_t> screen_pictures::deadline() const {
+  std::optional<std::uint64_t> first;
+  if (!waiting_.empty() && served_.empty()) first = not_before_ms_;
+  for (const auto& p : kept_) first = std::min(first.value_or(UINT64_MAX), p.kept_until_ms);
+  return first;
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,34 @@
+#include "runtime/vm/hooks/agent_hook.hpp"
+
+#include <utility>
+
+namespace blixard::vm {
+
+agent_line::agent_line(vm_common& vm, qemu_line& qemu)
+    : vm_part(vm),
+      qemu_(qemu),
+      agent_(vm.directory, [this](int fd) { vm_.environment.watch(vm_.id, fd_role::agent, fd); }) {}
+
+bool agent_line::guest_runs() const {
+  return vm_.is_qemu() && vm_.life.now() == condition::running && !vm_.state.frozen;
+}
+
+void agent_line::ask(agent_question question, agent_handler done) {
+  if (!guest_runs() || !qemu_.is_ready())
+    return done(tl::unexpected(make_error(errc::unavailable, "the guest does not run")));
+  if (agent_.is_there()) return agent_.ask(std::move(question), std::move(done), vm_.now_ms);
+  qemu_.execute(
+      "query-chardev", {},
+      [this, asked = std::move(question), tell = std::move(done)](const qmp_client::answer& a) {
+        if (!a) return tell(tl::unexpected(make_error(errc::unavailable, a.error().message)));
+        if (!agent_listens(*a))
+          return tell(tl::unexpected(make_error(errc::unsupported, "no agent runs in the guest")));
+        agent_.ask(asked, tell, vm_.now_ms);
+      });
+}
+
+void agent_line::on_event(fd_role role) {
+  if (role == fd_role::agent) agent_.work(vm_.now_ms);
+}
+
+}  // namespace blixard::vm

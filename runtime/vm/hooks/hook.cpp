@@ -1,0 +1,83 @@
+#include "runtime/vm/hooks/hook.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+namespace {
+
+lifecycle_limits limits_of(const supervisor_options& o) {
+  lifecycle_limits limits;
+  limits.start_deadline_ms = o.start_deadline_ms;
+  limits.boot_deadline_ms = o.boot_deadline_ms;
+  limits.stop_deadline_ms = o.stop_deadline_ms;
+  limits.kill_again_ms = o.kill_retry_ms;
+  limits.press_every_ms = o.press_every_ms;
+  return limits;
+}
+
+}  // namespace
+
+std::optional<std::uint64_t> soonest(
+    std::initializer_list<std::optional<std::uint64_t>> all) noexcept {
+  std::optional<std::uint64_t> out;
+  for (const auto& one : all)
+    if (one) out = std::min(out.value_or(*one), *one);
+  return out;
+}
+
+vm_common::vm_common(vm_environment& around, std::uint64_t vm, std::string folder)
+    : environment(around),
+      id(vm),
+      directory(std::move(folder)),
+      life(limits_of(around.options())) {}
+
+bool vm_common::lives() const {
+  const auto now = life.now();
+  return is_up() || now == condition::starting || now == condition::stalled ||
+         now == condition::stopping;
+}
+
+std::string vm_common::label() const {
+  return "vm " + std::to_string(id) + (plan.name.empty() ? "" : " (" + plan.name + ")");
+}
+
+launch_context vm_common::context() const {
+  const auto& o = environment.options();
+  auto copied = o.copied;
+  copied.cluster = environment.cluster().value();
+  copied.owner = encode(vm_record{id, files.name, files.tenant, files.uuid, {}});
+  return {directory,
+          o.data_dir + "/lease",
+          o.guest_kernel,
+          o.guest_initrd,
+          o.backends,
+          o.open_files,
+          files.uuid,
+          nullptr,
+          [this](std::uint64_t bytes) { return environment.store().open_disk(files, bytes); },
+          [this] { return environment.store().open_attached(files); },
+          std::move(copied),
+          o.link_mtu,
+          o.network_space,
+          nullptr,
+          o.data_dir,
+          &o.devices,
+          o.has_nat};
+}
+
+guest_identity vm_common::identity() const {
+  auto out = identity_of(*wanted, plan.uuid, has_links());
+  if (plan.has_user_links)
+    for (auto& link : out.links) link.address6.clear();
+  return out;
+}
+
+void vm_common::keep_plan() const {
+  if (auto written = write_file(path(name_of::spec), encode(plan), false); !written)
+    log("warn", written.error().message);
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,73 @@
+#include "runtime/vm/hooks/nat_ports_hook.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/guard/shared/qemu_names.hpp"
+#include "runtime/vm/host/user_network.hpp"
+
+namespace blixard::vm {
+
+void nat_ports::start_over() {
+  seen_.reset();
+  is_unsure_ = true;
+  retry_ms_.reset();
+  failures_ = 0;
+}
+
+void nat_ports::heard(const guard_state& before) {
+  if (before.frozen != vm_.state.frozen) start_over();
+}
+
+void nat_ports::settle() {
+  if (retry_ms_ && vm_.now_ms >= *retry_ms_) {
+    retry_ms_.reset();
+    seen_.reset();
+  }
+  if (!vm_.plan.has_user_links || !vm_.is_up() || vm_.state.frozen || !qemu_.is_ready() ||
+      under_way_ > 0 || vm_.wanted == seen_)
+    return;
+  seen_ = vm_.wanted;
+  const auto wanted = wanted_forwards(*vm_.wanted);
+  const bool is_unsure = std::exchange(is_unsure_, false);
+  for (const auto& forward : std::vector{vm_.plan.nat_ports})
+    if (is_unsure || std::ranges::count(wanted, forward) == 0) close(forward);
+  const auto open_now = vm_.plan.nat_ports;
+  if (open_now.size() == wanted.size()) failures_ = 0;
+  for (const auto& forward : wanted)
+    if (std::ranges::count(open_now, forward) == 0) open(forward);
+}
+
+void nat_ports::close(const std::string& forward) {
+  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
+  std::erase(vm_.plan.nat_ports, forward);
+  vm_.keep_plan();
+}
+
+void nat_ports::open(const std::string& forward) {
+  ++under_way_;
+  // QEMU may have it from a supervisor that ended before it could write that down.
+  qemu_.execute(human_command, hostfwd_remove(forward), [](const qmp_client::answer&) {});
+  qemu_.execute(human_command, hostfwd_add(forward), [this, forward](const auto& answer) {
+    if (answer && *answer == "\"\"") {  // the command prints only errors
+      vm_.plan.nat_ports.push_back(forward);
+      vm_.keep_plan();
+    } else if (answer) {
+      refused_ = forward;
+      retry_ms_ = vm_.now_ms + retry_every_ms;
+    }
+    if (--under_way_ == 0) failures_ = retry_ms_ ? std::min(failures_ + 1, failures_to_report) : 0;
+  });
+}
+
+void nat_ports::describe(pb::VmReport_One& report) const {
+  if (failures_ < failures_to_report || report.has_why()) return;
+  *report.mutable_why() =
+      words::said("port " + std::to_string(forward_in(refused_).host) +
+                  " of 127.0.0.1 cannot be opened: another program uses it, or it requires root");
+  report.set_reason(words::say(report.why()));
+}
+
+}  // namespace blixard::vm

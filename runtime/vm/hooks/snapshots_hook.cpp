@@ -1,0 +1,182 @@
+#include "runtime/vm/hooks/snapshots_hook.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/disk_replicas.hpp"
+#include "runtime/guard/shared/machine_shape.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
+#include "runtime/vm/host/snapshot_readiness.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+
+void vm_snapshots::take(snapshot_order order, const std::string& busy) {
+  const auto no = [&](errc code, const std::string& why, std::string hint = {}) {
+    order.done(tl::unexpected(make_error(code, vm_.label() + " " + why, std::move(hint))));
+  };
+  const auto fail = [&](const error& e) { no(e.code, e.message, e.hint); };
+  if (!vm_.wanted) return no(errc::invalid_state, "has no disk of its own");
+  if (const auto kind = check_kind_of_disks(*vm_.wanted); !kind) return fail(kind.error());
+  if (is_under_way())
+    return no(errc::overloaded, "already has a snapshot in progress",
+              "try again when that is done");
+  if (vm_.is_up() && !qemu_.is_ready())
+    return no(errc::unavailable, "has a QEMU that does not answer");
+  // QEMU would wait for them, and hear nobody until then.
+  if (vm_.is_up() && has_held_copy())
+    return no(errc::unavailable, "waits for a node that has a copy of its disk",
+              "try again in a moment");
+  if (!busy.empty()) return no(errc::unavailable, busy, "try again in a moment");
+  if (order.memory) {
+    if (const auto possible = memory_.check(); !possible) return fail(possible.error());
+    return take_with_memory(std::move(order));
+  }
+  snapshot_facts facts{.vm = vm_.id, .disks = disks_to_keep()};
+  if (vm_.is_up()) {
+    snapshot_ = make(vm_.life.now() == condition::running);
+    return snapshot_->start(std::move(order), std::move(facts));
+  }
+  if (auto unmade = vm_.environment.store().to_make(vm_.files); !unmade.empty()) {
+    vm_.environment.make_disks(vm_.id, std::move(unmade));
+    return no(errc::unavailable, "has a disk that is still being created from its image",
+              "try again in a moment");
+  }
+  auto locks = lock_disks(facts);
+  if (!locks) return fail(locks.error());
+  const auto stamps = check_stamps(*vm_.wanted, vm_.files, vm_.environment.options().data_dir,
+                                   node_id{vm_.wanted->node()});
+  if (!stamps) return fail(stamps.error());
+  facts.still = std::move(*locks);
+  copied_still_ = facts.still;
+  order.done(std::move(facts));
+}
+
+void vm_snapshots::take_with_memory(snapshot_order order) {
+  const auto target = order.target;
+  memory_.save(target, [this, order = std::move(order)](const memory_snapshot::outcome& ready) {
+    if (!ready) return order.done(tl::unexpected(ready.error()));
+    snapshot_ = make(false, true);
+    snapshot_->start(order, {.vm = vm_.id, .disks = disks_to_keep()});
+  });
+}
+
+std::vector<snapshot_disk> vm_snapshots::disks_to_keep() const {
+  std::vector<snapshot_disk> out;
+  const auto add = [&](const std::string& name, const std::string& id, std::uint64_t bytes) {
+    auto file = vm_.folder_of_disk(id) + "/data";
+    std::error_code unknown;
+    const auto size = std::filesystem::file_size(file, unknown);
+    // The file of a disk that has grown follows at the next start.
+    const auto kept = vm_.is_up() ? size : std::max<std::uint64_t>(size, bytes);
+    out.push_back({name, unknown ? bytes : kept, std::move(file)});
+  };
+  add({}, vm_.files.own_disk, vm_.wanted->spec().disk_bytes());
+  for (const auto& disk : vm_.files.attached) add(disk.name, disk.id, disk.bytes);
+  // Last, since it has no device: see make().
+  std::stable_partition(out.begin(), out.end(),
+                        [](const auto& d) { return d.name != firmware_disk_name; });
+  return out;
+}
+
+/// Of a VM that does not run. Nor may another node write here, where it could start meanwhile.
+tl::expected<std::shared_ptr<void>, error> vm_snapshots::lock_disks(snapshot_facts& of) const {
+  auto all = std::make_shared<std::vector<unique_fd>>();
+  auto own = take_lock(vm_.path(name_of::lock));
+  if (!own)
+    return tl::unexpected(
+        make_error(errc::unavailable, "is starting or stopping", "try again in a moment"));
+  all->push_back(std::move(*own));
+  for (auto& disk : of.disks) {
+    const auto folder = disk.file.substr(0, disk.file.rfind('/'));
+    if (auto found = find_at_rest(disk); !found) return tl::unexpected(found.error());
+    if (!disk.file.starts_with(folder)) continue;  // only a start takes it
+    auto writer = take_lock(folder + "/lock");
+    if (!writer)
+      return tl::unexpected(
+          make_error(errc::unavailable, "has its disk in use", "try again in a moment"));
+    all->push_back(std::move(*writer));
+  }
+  return all;
+}
+
+/// One that no start has taken yet is where it was made of its image, or nowhere: then it is empty.
+tl::expected<void, error> vm_snapshots::find_at_rest(snapshot_disk& disk) const {
+  std::error_code unknown;
+  if (std::filesystem::exists(disk.file, unknown)) return {};
+  const auto& files = vm_.files;
+  const auto attached = std::ranges::find(files.attached, disk.name, &attached_disk::name);
+  const bool is_own = disk.name.empty();
+  const bool was_written = is_own ? files.written != vm_files::place::none : attached->written;
+  if (was_written)
+    return tl::unexpected(make_error(
+        errc::invalid_state, "has a disk whose file is missing on this node: " + disk.file));
+  const auto made =
+      path_of_made_disk(vm_.environment.options().data_dir, is_own ? files.own_disk : attached->id);
+  disk.file = std::filesystem::exists(made, unknown) ? made : std::string{};
+  return {};
+}
+
+/// `runs`: the guest may be told to stand still for a moment.
+std::unique_ptr<disk_snapshot> vm_snapshots::make(bool runs, bool with_memory) {
+  const bool microvm = std::ranges::find(vm_.plan.argv, microvm_machine) != vm_.plan.argv.end();
+  const auto shape = decode_shape(vm_.plan.shape);
+  std::vector<disk_snapshot::place> places;
+  const auto add = [&](const std::string& node) {
+    const bool is_whole_device =
+        microvm || (node == "scratch" && shape && shape->windows.sata_disk);
+    places.push_back(
+        {node, "/machine/peripheral/disk-" + node + (is_whole_device ? "" : "/virtio-backend")});
+  };
+  add("scratch");
+  for (const auto& disk : vm_.files.attached)
+    if (disk.name != firmware_disk_name) add(node_of_disk(disk.id));
+  disk_snapshot::guest guest;
+  guest.execute = qemu_.executor();
+  if (runs) guest.stand_still = [this](bool still) { qemu_.hold(still); };
+  guest.now_ms = [this] { return vm_.now_ms; };
+  guest.agent = &agent_.channel();
+  if (with_memory) guest.save_memory = [this](auto then) { memory_.go_on(std::move(then)); };
+  return std::make_unique<disk_snapshot>(std::move(places), std::move(guest));
+}
+
+void vm_snapshots::let_go() {
+  if (snapshot_) snapshot_->let_go();
+}
+
+/// An earlier supervisor may have ended while it took a snapshot, or the connection did.
+void vm_snapshots::connected() {
+  clear_ = !vm_.is_arriving && (vm_.adopting || vm_.life.now() != condition::starting);
+}
+
+void vm_snapshots::settle() {
+  if (!deadline()) memory_.give_up();  // where the snapshot has failed before it came to that
+  if (!clear_ || !vm_.wanted || vm_.state.is_leaving || !qemu_.is_ready() || has_held_copy() ||
+      memory_.is_under_way() || vm_.state.memory.is == memory_state::step::flowing ||
+      vm_.state.memory.is == memory_state::step::whole)  // QEMU may have let go of the disks
+    return;
+  clear_ = false;
+  if (vm_.wanted->spec().disk_bytes() == 0 || deadline()) return;
+  snapshot_ = make(true);
+  snapshot_->clear();
+}
+
+bool vm_snapshots::has_held_copy() const {
+  if (vm_.state.wish.empty()) return false;
+  const auto wish = decode_wish(vm_.state.wish);
+  return wish && wish->what == copies::change::out;
+}
+
+void vm_snapshots::on_time() {
+  if (snapshot_) snapshot_->tick(vm_.now_ms);
+}
+
+std::optional<std::uint64_t> vm_snapshots::deadline() const {
+  return snapshot_ ? snapshot_->deadline() : std::nullopt;
+}
+
+}  // namespace blixard::vm

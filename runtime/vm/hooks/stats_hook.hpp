@@ -1,0 +1,52 @@
+// Tells the node's recorder (runtime/stats) of a VM: where its counters are while it runs, and
+// what its guest says of its memory and its file systems.
+//
+// All guests of a node are asked at the same instants, so that the supervisor wakes for them once.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "runtime/vm/hooks/agent_hook.hpp"
+#include "runtime/vm/hooks/qemu_hook.hpp"
+
+namespace blixard::vm {
+
+class vm_figures final : public vm_part {
+ public:
+  vm_figures(vm_common& vm, qemu_line& qemu, agent_line& agent)
+      : vm_part(vm), qemu_(qemu), agent_(agent), recorder_(vm.environment.options().recorder) {}
+  ~vm_figures() override;
+  vm_figures(const vm_figures&) = delete;
+  vm_figures& operator=(const vm_figures&) = delete;
+
+  void connected() override { has_balloon_.reset(); }
+  void settle() override;
+  void on_time() override;
+  [[nodiscard]] std::optional<std::uint64_t> deadline() const override;
+
+ private:
+  void track();
+  void ask_balloon();
+  void ask_agent();
+
+  qemu_line& qemu_;
+  agent_line& agent_;
+  figures::recorder* const recorder_;  // null: nothing is done
+
+  // As the recorder was told last.
+  std::shared_ptr<const pb::Vm> told_vm_;
+  std::uint64_t told_pid_ = 0;
+  std::vector<std::string> told_disks_;
+
+  // The next questions; nothing: no guest runs.
+  std::optional<std::uint64_t> memory_ms_;
+  std::optional<std::uint64_t> files_ms_;
+  std::optional<bool> has_balloon_;  // nothing: this QEMU was not asked yet
+  std::uint64_t memory_said_at_ = 0;
+};
+
+}  // namespace blixard::vm

@@ -1,0 +1,203 @@
+#include "runtime/vm/hooks/suspension_hook.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/identity.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/vm/host/last_run.hpp"
+
+namespace blixard::vm {
+
+// ------------------------------------------------------------------ the file
+
+/// Only while nothing of the VM has a guard.
+void vm_suspension::look() {
+  looked_at_ = vm_.wanted->generation();
+  file_.reset();
+  if (vm_.environment.store().is_taken(vm_.files)) return;
+  (void)discard(std::string{name_of::memory} + unfinished_memory);
+  auto found = memory_file::open(vm_.path(name_of::memory));
+  if (found)
+    file_ = std::move(found->header);
+  else if (found.error().code != errc::not_found)
+    file_ = tl::unexpected(found.error());
+  const bool is_expected = vm_.wanted->has_suspension();
+  if (!file_ && is_expected && lost_.code() == words::reason::NOTHING)
+    lost_ = words::make_reason(words::reason::MEMORY_NOT_THERE, {vm_.wanted->node()});
+  if (!file_ || is_expected) return;
+  if (const auto why = why_unusable(); !why.empty() && discard(name_of::memory)) {
+    vm_.log("info", "its saved memory is removed: " + why);
+    file_.reset();
+  }
+}
+
+/// Of a file that is there; empty: as far as can be said without a QEMU, it can be used.
+std::string vm_suspension::why_unusable() const {
+  if (!*file_) return file_->error().message;
+  const memory_header& saved = **file_;
+  if (saved.machine.uuid != guest_uuid(vm_.wanted->spec(), vm_.files.uuid))
+    return "the file of its memory is another VM's";
+  if (!goes_on_from(*vm_.wanted, {saved.placed, saved.machine.run.restarts}))
+    return "the file of its memory is of an earlier run";
+  return is_refused() ? refusal_ : std::string{};
+}
+
+bool vm_suspension::discard(const std::string& name) {
+  const auto gone = vm_.environment.store().remove_file(vm_.path(name.c_str()));
+  if (!gone) vm_.log("warn", gone.error().message);
+  return gone.has_value();
+}
+
+void vm_suspension::refuse(std::string why) {
+  if (!is_refused()) vm_.log("warn", "its saved memory cannot be used: " + why);
+  refused_at_ = vm_.wanted->generation();
+  refusal_ = std::move(why);
+}
+
+bool vm_suspension::is_refused() const { return refused_at_ == vm_.wanted->generation(); }
+
+// ------------------------------------------------------------------ a start
+
+std::string vm_suspension::holds_start() {
+  guarded_ = false;
+  look();
+  auto why = file_ ? why_unusable() : std::string{};
+  if (why.empty()) return {};
+  refuse(why);
+  if (vm_.wanted->suspension().asked()) return why;
+  if (!discard(name_of::memory)) return "the file of its memory cannot be removed";
+  file_.reset();
+  lost_ = words::said(clean_line(why));
+  return {};
+}
+
+tl::expected<launch_plan, error> vm_suspension::plan_to_resume(launch_context with) {
+  with.incoming = &(*file_)->machine;
+  // A disk that is to grow does so when the guest boots.
+  auto& store = vm_.environment.store();
+  auto as_they_are = vm_.files;
+  for (auto& disk : as_they_are.attached) disk.bytes = 0;
+  with.scratch_disk = [&](std::uint64_t /*bytes*/) { return store.open_disk(as_they_are, 0); };
+  with.attached_disks = [&] { return store.open_attached(as_they_are); };
+  auto plan = make_plan(*vm_.wanted, with);
+  if (!plan) {
+    refuse(plan.error().message);
+    return plan;
+  }
+  plan->resumes = true;
+  lost_.Clear();
+  return plan;
+}
+
+void vm_suspension::starts() {
+  guarded_ = true;
+  ordered_at_ = looked_at_ = 0;
+  vm_.plan.suspends_with_host = suspends_with_host();
+}
+
+// ------------------------------------------------------------------ a run
+
+/// Not one that is ending anyway, is still on its way from another node, or is not itself yet.
+bool vm_suspension::suspends_with_host() const {
+  if (!vm_.life.has_desire() || vm_.plan.warm.is_held) return false;
+  const auto& wish = vm_.life.wish();
+  return vm_.is_qemu() && vm_.wanted->spec().on_host_stop() == pb::HOST_STOP_SUSPEND &&
+         (wish.state == want::running || wish.state == want::paused) &&
+         vm_.life.now() != condition::stopping;
+}
+
+void vm_suspension::heard(const guard_state& before) {
+  guarded_ = true;
+  const auto& kept = vm_.state.kept;
+  if (kept.is == kept_memory::step::loading && kept.bytes != before.kept.bytes)
+    vm_.life.prepares({}, vm_.now_ms);
+}
+
+void vm_suspension::settle() {
+  if (!vm_.wanted || !vm_.life.has_desire()) return;
+  const auto generation = vm_.wanted->generation();
+  if (vm_.life.now() == condition::gone) {  // deleted, or another node's
+    if (!vm_.environment.store().is_taken(vm_.files)) (void)discard(name_of::memory);
+    return file_.reset();
+  }
+  if (!vm_.lives() && looked_at_ != generation) look();
+  if (!has_guard() || vm_.plan.vm == 0) return;
+  if (const bool with_host = suspends_with_host();
+      std::exchange(vm_.plan.suspends_with_host, with_host) != with_host)
+    vm_.keep_plan();
+  if (!vm_.wanted->has_suspension() || vm_.life.wish().suspends) lost_.Clear();  // old news
+  if (ordered_at_ == generation || !guard_.is_there()) return;
+  const bool saves = vm_.state.kept.is == kept_memory::step::saving;
+  if (vm_.life.wish().suspends && !is_busy_() && (saves || has_guest())) {
+    ordered_at_ = generation;
+    guard_.say("suspend " + std::to_string(generation));
+  } else if (!vm_.life.wish().suspends && saves && !vm_.state.stopping) {
+    ordered_at_ = generation;
+    guard_.say("unsuspend");
+  }
+}
+
+void vm_suspension::ended() {
+  guarded_ = false;
+  ordered_at_ = looked_at_ = 0;
+  if (!vm_.wanted || !vm_.plan.resumes) return;
+  const auto state = read_state(vm_.directory);
+  if (!state || state->kept.is != kept_memory::step::not_loaded) return;
+  const auto words = state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
+  refuse(state->kept.why + (words.empty() ? "" : ": " + words));
+}
+
+// ------------------------------------------------------------------ what the cluster hears
+
+void vm_suspension::tell_of_run(pb::MemoryReport& out) const {
+  using step = kept_memory::step;
+  const auto& kept = vm_.state.kept;
+  const bool is_told = vm_.life.wish().suspends;
+  const bool by_host = vm_.state.stopping && vm_.plan.suspends_with_host;
+  const auto not_saved = [&](const std::string& why) {
+    out.set_step(pb::MemoryReport::NOT_SAVED);
+    *out.mutable_why() = words::said(clean_line(why));
+  };
+  if (vm_.plan.resumes && (vm_.state.phase == guard_phase::starting || kept.is == step::loading ||
+                           kept.is == step::not_loaded)) {
+    const auto all = resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes();
+    out.set_step(pb::MemoryReport::LOADING);
+    out.set_bytes(all);
+    out.set_percent(
+        static_cast<std::uint32_t>(all == 0 ? 0 : std::min(kept.bytes, all) * 100 / all));
+  } else if ((is_told || by_host) && has_guest() && vm_.plan.shape.empty()) {
+    not_saved("an earlier version of Blixard has started it; after a restart it can be suspended");
+  } else if (kept.is == step::not_saved && (is_told || by_host) &&
+             kept.order == (is_told ? vm_.wanted->generation() : 0)) {
+    not_saved(kept.why);
+  } else if (is_told || by_host || kept.is == step::saving || kept.is == step::saved) {
+    out.set_step(pb::MemoryReport::SAVING);
+    if (kept.is == step::saving || kept.is == step::saved) out.set_bytes(kept.bytes);
+  } else if (kept.is == step::resumed) {
+    out.set_step(pb::MemoryReport::RESUMED);
+  }
+}
+
+void vm_suspension::tell(pb::VmReport_One& report) const {
+  if (!vm_.wanted) return;
+  pb::MemoryReport out;
+  if (has_guard()) {
+    if (vm_.plan.restarts == vm_.wanted->restarts()) tell_of_run(out);  // else it is to end
+  } else if (file_ && is_refused() && vm_.wanted->suspension().asked() &&
+             !vm_.life.wish().suspends) {
+    out.set_step(pb::MemoryReport::NOT_LOADED);
+    *out.mutable_why() = words::said(clean_line(refusal_));
+  } else if (file_) {
+    out.set_step(pb::MemoryReport::SAVED);
+    out.set_bytes(resumes() ? (*file_)->stream_bytes : vm_.wanted->suspension().bytes());
+  }
+  if (out.step() == pb::MemoryReport::SAVING && vm_.life.now() != condition::starting)
+    report.set_phase(pb::PHASE_STOPPING);
+  if (out.step() == pb::MemoryReport::NONE && vm_.wanted->has_suspension())
+    *out.mutable_why() = lost_;
+  if (out.ByteSizeLong() != 0) *report.mutable_memory() = std::move(out);
+}
+
+}  // namespace blixard::vm

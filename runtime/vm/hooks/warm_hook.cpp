@@ -1,0 +1,251 @@
+#include "runtime/vm/hooks/warm_hook.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <filesystem>
+#include <iterator>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/host/last_run.hpp"
+#include "runtime/vm/host/warm_files.hpp"
+
+namespace blixard::vm {
+namespace {
+
+words::reason cold_since(const std::string& text) {
+  auto why = words::make_reason(words::reason::WARM_SAID);
+  why.set_said(clean_line(text));
+  return why;
+}
+
+tl::unexpected<error> has_other(const std::string& what) {
+  return tl::unexpected(make_error(errc::conflict, "the saved guest had " + what));
+}
+
+/// The copy's attached disks in the order of the saved ones: by their names where these are the
+/// same, else as they were made of the snapshot.
+std::vector<qemu_disk> in_saved_order(const std::vector<disk_mark>& saved,
+                                      std::vector<qemu_disk> disks) {
+  std::erase_if(disks, [](const qemu_disk& disk) { return disk.name.empty(); });
+  std::stable_partition(disks.begin(), disks.end(),
+                        [](const qemu_disk& disk) { return disk.name != firmware_disk_name; });
+  std::vector<qemu_disk> named;
+  for (const auto& one : saved)
+    if (const auto it = std::ranges::find(disks, one.path, &qemu_disk::name); it != disks.end())
+      named.push_back(*it);
+  return named.size() == disks.size() ? named : disks;
+}
+
+}  // namespace
+
+tl::expected<void, error> fit_to_copy(memory_header& saved, const qemu_request& copy) {
+  auto& shape = saved.machine;
+  if (copy.vcpus != shape.vcpus + shape.more_processors.size())
+    return has_other("another number of processors");
+  if (copy.memory_bytes != shape.run.memory_bytes) return has_other("another size of memory");
+  if (copy.links.size() != shape.links.size()) return has_other("another number of links");
+  if (!std::ranges::equal(copy.links, shape.links, {}, &qemu_link::mtu, &qemu_link::mtu))
+    return has_other("links with another MTU");
+  if (!copy.ports.empty() && !shape.user_network) return has_other("no card for published ports");
+  const auto disks = in_saved_order(saved.disks, copy.disks);
+  if (disks.size() != shape.attached.size()) return has_other("another number of disks");
+  for (auto& port : shape.disk_ports) {
+    const auto place = std::ranges::find(shape.attached, port) - shape.attached.begin();
+    if (place != std::ssize(disks)) port = disks[static_cast<std::size_t>(place)].id;
+  }
+  std::ranges::transform(disks, shape.attached.begin(), &qemu_disk::id);
+  shape.uuid = copy.uuid;
+  shape.links = copy.links;
+  shape.forwards.clear();
+  std::ranges::transform(copy.ports, std::back_inserter(shape.forwards), text_of_forward);
+  return {};
+}
+
+// ------------------------------------------------------------------ before the start
+
+std::uint64_t vm_warm::planned() const {
+  const auto& warm = vm_.wanted->warm();
+  return vm_.wanted->has_warm() && warm.step() == pb::WarmStart::PLANNED ? warm.planned_index() : 0;
+}
+
+bool vm_warm::has_new_disks() const {
+  return std::ranges::all_of(vm_.files.disks, [this](const std::string& disk) {
+    std::error_code unknown;
+    return std::ranges::count(vm_.files.bases, disk, &disk_base::disk) == 1 &&
+           !std::filesystem::exists(vm_.folder_of_disk(disk) + "/data", unknown) && !unknown;
+  });
+}
+
+std::vector<disk_base> vm_warm::to_fetch() {
+  ordered_ = 0;
+  if (planned() == 0 || fetched_ == planned() || !has_new_disks()) return {};
+  ordered_ = planned();
+  const auto& warm = vm_.wanted->warm();
+  return {{vm_.files.own_disk, warm.ram(), memory_format, 0},
+          {vm_.files.own_disk, warm.devices(), memory_format, 0}};
+}
+
+void vm_warm::fetched(const words::reason& failure) {
+  if (ordered_ == 0) return;
+  fetched_ = ordered_;
+  if (failure.code() == words::reason::NOTHING) return;
+  given_up_ = ordered_;
+  why_cold_ = failure;
+}
+
+tl::expected<launch_plan, error> vm_warm::plan(const launch_context& with) {
+  const auto index = planned();
+  if (index != 0 && given_up_ != index) {
+    auto warm = plan_warm(with);
+    if (warm) return std::move(*warm);
+    given_up_ = index;
+    why_cold_ = std::move(warm.error());
+  }
+  auto cold = make_plan(*vm_.wanted, with);
+  if (!cold || index == 0) return cold;
+  vm_.log("info", "boots instead of starting from a memory: " + words::say(why_cold_));
+  cold->warm.index = index;
+  cold->warm.why_cold = hex_of(why_cold_.SerializeAsString());
+  return cold;
+}
+
+tl::expected<launch_plan, words::reason> vm_warm::plan_warm(launch_context with) const {
+  using words::make_reason;
+  const auto& vm = *vm_.wanted;
+  if (!has_new_disks()) return tl::unexpected(make_reason(words::reason::WARM_DISK_USED));
+  const auto images = with.data_dir + "/images/";
+  warm_plan files{.index = planned(),
+                  .ram = images + hex_of(vm.warm().ram()),
+                  .state = images + hex_of(vm.warm().devices()),
+                  .why_cold = {},
+                  .is_held = true};
+  auto state = memory_file::open(files.state);
+  if (!state) return tl::unexpected(cold_since(state.error().message));
+  auto& saved = state->header;
+  const auto& host = detect_qemu();
+  const auto differs = [&](const char* what, const std::string& then, const std::string& now) {
+    return tl::unexpected(
+        make_reason(words::reason::WARM_HOST_DIFFERS, {vm.node()}, {what, clean_line(then), now}));
+  };
+  if (saved.qemu != host.version) return differs("QEMU", saved.qemu, host.version);
+  if (saved.machine.accelerator != host.accelerator)
+    return differs("the accelerator", saved.machine.accelerator, host.accelerator);
+  std::error_code unknown;
+  if (std::filesystem::file_size(files.ram, unknown) < saved.machine.memory_bytes || unknown)
+    return tl::unexpected(cold_since("the file of its memory is missing, or cut short"));
+  auto& run = saved.machine.run;
+  run = {run.memory_bytes, vm.restarts(), vm.set_index(), vm.set_index()};
+  with.incoming = &saved.machine;
+  with.fit = [&saved](qemu_request& r) {
+    r.maps_ram = true;
+    return fit_to_copy(saved, r);
+  };
+  auto out = make_plan(vm, with);
+  if (!out) return tl::unexpected(cold_since(out.error().message));
+  out->warm = std::move(files);
+  return std::move(*out);
+}
+
+// ------------------------------------------------------------------ until it is a machine of its
+// own
+
+void vm_warm::starts() {
+  step_.reset();
+  is_untouched_ = true;
+}
+
+void vm_warm::heard(const guard_state& /*before*/) {
+  if (!vm_.plan.warm.is_held || vm_.state.kept.is != kept_memory::step::loading) return;
+  is_untouched_ = true;
+  // An agent that finds nobody there sleeps for a tenth of a second.
+  if (vm_.state.memory.is != memory_state::step::none) agent_.channel().connect(vm_.now_ms);
+}
+
+bool vm_warm::is_due() const {
+  return vm_.plan.warm.is_held && !step_ && vm_.wanted && vm_.life.now() == condition::starting &&
+         guard_.is_there() && vm_.state.kept.is == kept_memory::step::warm && !vm_.state.halted;
+}
+
+void vm_warm::begin_step() {
+  // The cluster has heard that it runs: only the plan could not be written.
+  if (planned() != vm_.plan.warm.index) return goes_on();
+  // Its line takes it for a guest that does not run yet.
+  const ask_agent ask = [this](agent_question question, agent_handler done) {
+    agent_.channel().ask(std::move(question), std::move(done), vm_.now_ms);
+  };
+  // Parts hear of the time first: the lifecycle would take it for a boot that has failed.
+  vm_.life.boots(vm_.now_ms);
+  until_ms_ = vm_.life.deadline().value_or(UINT64_MAX);
+  const auto& warm = vm_.wanted->warm();
+  if (warm.itself() && !warm.memory().prepared()) return goes_on();
+  if (warm.itself()) {
+    step_ = identity_step::release(ask, vm_.now_ms);
+  } else if (std::exchange(is_untouched_, false)) {
+    const auto copy = vm_.identity();
+    step_ = identity_step::renew(ask, copy, fresh_start::now(), vm_.now_ms);
+  } else {
+    boot_instead(cold_since("its node was restarted before the guest had its own identity"));
+  }
+}
+
+void vm_warm::on_time() {
+  if (is_due()) begin_step();
+  if (!step_) return;
+  step_->work(vm_.now_ms);
+  if (!step_->end() && vm_.now_ms < until_ms_) return;
+  const auto end =
+      step_->end().value_or(tl::unexpected(cold_since("its guest has not answered in time")));
+  step_.reset();
+  if (!end) vm_.log("warn", words::say(end.error()));
+  // Programs that were not released go on by themselves.
+  end || vm_.wanted->warm().itself() ? goes_on() : boot_instead(end.error());
+}
+
+std::optional<std::uint64_t> vm_warm::deadline() const {
+  if (is_due()) return 0;
+  return step_ ? step_->deadline() : std::nullopt;
+}
+
+void vm_warm::goes_on() {
+  vm_.plan.warm.is_held = false;
+  vm_.keep_plan();
+  qemu_.look();
+}
+
+void vm_warm::give_up(words::reason why) {
+  if (std::exchange(given_up_, vm_.plan.warm.index) != vm_.plan.warm.index)
+    why_cold_ = std::move(why);
+}
+
+void vm_warm::boot_instead(words::reason why) {
+  give_up(std::move(why));
+  vm_.life.replace(vm_.now_ms);
+}
+
+void vm_warm::ended() {
+  step_.reset();
+  if (!vm_.plan.warm.is_held) return;
+  const auto state = read_state(vm_.directory);
+  vm_.state.kept = {};
+  if (!state || state->kept.is != kept_memory::step::not_loaded)
+    return give_up(cold_since("its first run has ended before the guest had its own identity"));
+  const auto said = state->exit_code > 0 ? how_it_ended(vm_.directory, vm_.plan.backend).tail : "";
+  give_up(cold_since(state->kept.why + (said.empty() ? "" : ": " + said)));
+}
+
+void vm_warm::describe(pb::VmReport_One& report) const {
+  const auto& warm = vm_.plan.warm;
+  if (warm.index == 0 || warm.is_held) return;
+  auto& out = *report.mutable_warm();
+  out.set_planned_index(warm.index);
+  out.set_warm(!warm.ram.empty());
+  if (warm.ram.empty() && !out.mutable_why()->ParseFromString(bytes_of_hex(warm.why_cold)))
+    out.clear_why();
+}
+
+}  // namespace blixard::vm

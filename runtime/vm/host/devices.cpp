@@ -1,0 +1,215 @@
+#include "runtime/vm/host/devices.hpp"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "messages/domain/vm_devices.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/device_address.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
+
+namespace blixard::vm {
+namespace {
+
+namespace fs = std::filesystem;
+using nlohmann::json;
+
+constexpr const char* see_manual = "see \"Devices of hosts\" in the manual";
+
+/// Empty: no image is in that drive.
+std::string file_in_drive(const pb::Vm& vm, const std::string& image, const std::string& data_dir) {
+  const auto medium = std::ranges::find(vm.media(), image, &pb::Medium::image);
+  return medium == vm.media().end() ? std::string{} : path_of_medium(data_dir, medium->hash());
+}
+
+// ---------------------------------------------------------------- devices of the host
+
+/// Empty: there is no such file.
+std::string read_first_line(const fs::path& file) {
+  const auto text = read_file(file.string()).value_or(std::string{});
+  return text.substr(0, text.find('\n'));
+}
+
+tl::expected<void, error> check_open(const std::string& name, const std::string& file) {
+  if (::access(file.c_str(), R_OK | W_OK) == 0) return {};
+  auto why = system_error("device " + name + ": cannot open " + file);
+  why.hint = see_manual;
+  return tl::unexpected(std::move(why));
+}
+
+tl::expected<void, error> check_usb(const std::string& name, const device_address& at,
+                                    const std::string& root) {
+  const auto three_digits = [](const std::string& n) {
+    return std::string(3 - std::min<std::size_t>(n.size(), 3), '0') + n;
+  };
+  std::error_code failed;
+  for (fs::directory_iterator it{root + "/sys/bus/usb/devices", failed}, end; it != end;
+       it.increment(failed)) {
+    const auto& one = it->path();
+    const bool is_it = at.is == device_address::kind::usb_port
+                           ? one.filename() == at.bus + "-" + at.port
+                           : read_first_line(one / "idVendor") == at.vendor &&
+                                 read_first_line(one / "idProduct") == at.product;
+    if (is_it)
+      return check_open(name, root + "/dev/bus/usb/" +
+                                  three_digits(read_first_line(one / "busnum")) + "/" +
+                                  three_digits(read_first_line(one / "devnum")));
+  }
+  return {};
+}
+
+tl::expected<void, error> check_function(const std::string& name, const std::string& function,
+                                         const std::string& root) {
+  const auto no = [&](errc code, const std::string& why, std::string hint) {
+    return tl::unexpected(make_error(code, "device " + name + ": " + why, std::move(hint)));
+  };
+  const fs::path folder = root + "/sys/bus/pci/devices/" + function;
+  std::error_code absent;
+  if (!fs::exists(folder, absent))
+    return no(errc::not_found, "this host has no PCI device " + function, "see lspci -D");
+  const auto group = fs::read_symlink(folder / "iommu_group", absent).filename().string();
+  if (group.empty())
+    return no(errc::unsupported, "this host has no IOMMU for " + function,
+              "turn on VT-d or AMD-Vi in its firmware, and boot it with intel_iommu=on");
+  // Some cards have a variant of that driver.
+  const auto driver = fs::read_symlink(folder / "driver", absent).filename().string();
+  if (driver.find("vfio") == std::string::npos)
+    return no(errc::invalid_state,
+              function + " has " + (driver.empty() ? "no driver" : "the driver " + driver) +
+                  ", not vfio-pci",
+              "driverctl set-override " + function + " vfio-pci");
+  return check_open(name, root + "/dev/vfio/" + group);
+}
+
+/// A card writes anywhere in the guest's memory, so all of that is held in the host's.
+tl::expected<void, error> check_locked_memory(const std::string& name, std::uint64_t bytes) {
+  rlimit most{};
+  if (::getrlimit(RLIMIT_MEMLOCK, &most) != 0 || most.rlim_cur > bytes) return {};
+  return tl::unexpected(
+      make_error(errc::permission_denied,
+                 "device " + name + ": the node may not lock all of the VM's memory (LimitMEMLOCK)",
+                 see_manual));
+}
+
+// ---------------------------------------------------------------- while it runs
+
+/// "disk-scratch" of that, and of "/machine/peripheral/disk-scratch/virtio-backend".
+std::string device_in(std::string_view qdev) {
+  constexpr std::string_view named = "/machine/peripheral/";
+  if (qdev.starts_with(named)) qdev.remove_prefix(named.size());
+  return std::string{qdev.substr(0, qdev.find('/'))};
+}
+
+/// Also where the guest has locked the tray: who asks for it knows better.
+void change_medium(const std::string& drive, const std::string& file, const json& inserted,
+                   std::vector<block_step>& steps) {
+  if (inserted.value("file", json("")) == file) return;
+  json what{{"id", drive}, {"force", true}};
+  if (!file.empty())
+    what.update({{"filename", file}, {"format", "raw"}, {"read-only-mode", "read-only"}});
+  steps.push_back({file.empty() ? "eject" : "blockdev-change-medium",
+                   what.dump(-1, ' ', false, json::error_handler_t::replace)});
+}
+
+/// The limit is the device's: the guard's copying, and snapshots, pass beside it. Devices of one
+/// group share theirs.
+void change_limit(const std::string& qdev, const block_wishes& wishes, const json& inserted,
+                  std::vector<block_step>& steps) {
+  const auto own = wishes.own.find(device_in(qdev));
+  const auto limit = own == wishes.own.end() ? wishes.shared : own->second;
+  const std::string group = own == wishes.own.end() ? "shared" : own->first;
+  const bool is_free = limit.iops == 0 && limit.bandwidth == 0;
+  if (inserted.value("iops", json{}) == limit.iops &&
+      inserted.value("bps", json{}) == limit.bandwidth &&
+      (is_free || inserted.value("group", json{}) == group))
+    return;
+  const json what{{"id", qdev},   {"group", group},         {"iops", limit.iops}, {"iops_rd", 0},
+                  {"iops_wr", 0}, {"bps", limit.bandwidth}, {"bps_rd", 0},        {"bps_wr", 0}};
+  steps.push_back({"block_set_io_throttle", what.dump()});
+}
+
+}  // namespace
+
+std::string path_of_medium(const std::string& data_dir, std::string_view hash) {
+  return fs::absolute(data_dir + "/images/" + hex_of(hash)).lexically_normal().string();
+}
+
+tl::expected<void, error> check_host_device(const std::string& name, const std::string& address,
+                                            const std::string& root) {
+  const auto at = parse_device_address(address);
+  if (!at) return tl::unexpected(at.error());
+  if (at->is != device_address::kind::pci) return check_usb(name, *at, root);
+  for (const auto& function : at->functions)
+    if (auto ok = check_function(name, function, root); !ok) return ok;
+  return {};
+}
+
+tl::expected<qemu_devices, error> devices_of(const pb::Vm& vm, const launch_context& context) {
+  const auto& spec = vm.spec();
+  qemu_devices out;
+  for (const auto& image : spec.cdroms())
+    out.drives.push_back(file_in_drive(vm, image, context.data_dir));
+  out.drives_first = spec.cdrom_first();
+  out.watchdog = spec.watchdog();
+  out.returns_memory = spec.returns_memory();
+  for (const auto& name : spec.devices()) {
+    if (context.devices == nullptr || !context.devices->contains(name))
+      return tl::unexpected(make_error(errc::not_found, "this node has no device " + name));
+    const auto& address = context.devices->at(name);
+    auto ok = check_host_device(name, address);
+    if (ok && address.starts_with("pci:")) ok = check_locked_memory(name, spec.memory_bytes());
+    if (!ok) return tl::unexpected(ok.error());
+    out.of_host.push_back(address);
+  }
+  return out;
+}
+
+std::optional<block_wishes> block_wishes_of(const pb::Vm& vm, const std::string& data_dir) {
+  const auto& shared = vm.spec().io();
+  // A run may have begun with the drives of `next` before the cluster has heard of it.
+  const auto drives = std::max(vm.spec().cdroms_size(), cdroms_of(vm).size());
+  if (drives == 0 && !vm.spec().has_io() && std::ranges::none_of(vm.disks(), &pb::Disk::has_io))
+    return std::nullopt;
+  block_wishes out;
+  for (const auto& image : cdroms_of(vm))
+    out.drives.emplace_back(file_in_drive(vm, image, data_dir));
+  out.drives.resize(static_cast<std::size_t>(drives), std::string{});
+  out.shared = {shared.iops(), shared.bandwidth()};
+  for (const auto& disk : vm.disks()) {
+    if (!is_limited(disk.io())) continue;
+    auto io = shared;
+    io.MergeFrom(disk.io());
+    const std::string device = !disk.name().empty()   ? device_of_disk(uuid_text(disk.id()))
+                               : disk.image().empty() ? "disk-scratch"
+                                                      : "disk-disk0";
+    out.own[device] = {io.iops(), io.bandwidth()};
+  }
+  return out;
+}
+
+std::vector<block_step> steps_to(const block_wishes& wishes, std::string_view blocks) {
+  std::vector<block_step> out;
+  for (const auto& block : json::parse(blocks, nullptr, false)) {
+    if (!block.is_object() || !block.value("qdev", json{}).is_string()) continue;
+    const auto qdev = block["qdev"].get<std::string>();
+    const auto inserted = block.value("inserted", json::object());
+    if (!inserted.is_object()) continue;
+    const auto device = device_in(qdev);
+    if (device.starts_with("disk-") && device != "disk-seed" && !inserted.empty())
+      change_limit(qdev, wishes, inserted, out);
+    for (std::size_t i = 0; i < wishes.drives.size(); ++i)
+      if (const auto& file = wishes.drives[i]; file && device == id_of_drive(i))
+        change_medium(device, *file, inserted, out);
+  }
+  return out;
+}
+
+}  // namespace blixard::vm

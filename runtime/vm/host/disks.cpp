@@ -1,0 +1,696 @@
+#include "runtime/vm/host/disks.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <filesystem>
+#include <optional>
+#include <sstream>
+#include <tuple>
+#include <utility>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/removals.hpp"
+#include "messages/limits.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/background.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/directories.hpp"
+
+namespace blixard::vm {
+namespace {
+
+namespace fs = std::filesystem;
+using namespace std::chrono_literals;
+
+constexpr const char* record_name = "vm.json";
+constexpr const char* data_name = "data";
+constexpr const char* old_disk_name = "disk.raw";
+constexpr const char* set_aside_name = "/set-aside";
+constexpr auto look_every = 500ms;  // at most: many VMs may leave at once
+constexpr auto trash_every = 2s;
+
+std::uint64_t held_bytes(const struct stat& file) {
+  constexpr std::uint64_t block_bytes = 512;  // the unit of st_blocks, whatever the file system
+  return static_cast<std::uint64_t>(file.st_blocks) * block_bytes;
+}
+
+std::optional<struct stat> look_at(const std::string& path) {
+  struct stat info {};
+  if (::lstat(path.c_str(), &info) != 0) return std::nullopt;
+  return info;
+}
+
+bool same_file(const struct stat& a, const struct stat& b) {
+  return a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
+tl::expected<void, error> rename_to(const std::string& from, const std::string& to) {
+  if (::rename(from.c_str(), to.c_str()) != 0)
+    return tl::unexpected(system_error("cannot rename " + from + " to " + to));
+  return {};
+}
+
+std::optional<vm_record> read_record(const std::string& directory) {
+  const auto text = read_file(directory + "/" + record_name);
+  if (!text) return std::nullopt;
+  auto record = decode_record(*text);
+  return record ? std::optional{std::move(*record)} : std::nullopt;
+}
+
+/// What the first release says of a directory: it drew a machine id for each start.
+std::optional<vm_record> read_old_record(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name_of::spec);
+  const auto plan = text ? decode_plan(*text) : tl::unexpected(text.error());
+  if (!plan) return std::nullopt;
+  return vm_record{plan->vm, plan->name, {}, plan->uuid, {}};
+}
+
+/// Whose a directory is, as far as it can be said.
+vm_record owner_of(const std::string& directory) {
+  if (auto record = read_record(directory)) return std::move(*record);
+  return read_old_record(directory).value_or(vm_record{});
+}
+
+bool is_foreign(const std::string& directory, const vm_files& files) {
+  if (const auto record = read_record(directory)) return record->uuid != files.uuid;
+  const auto old = read_old_record(directory);
+  return old && old->name != files.name;
+}
+
+/// A name in vms/: "ID", or "ID.UUID" of what was set aside.
+struct folder_name {
+  std::uint64_t vm = 0;  // 0: neither
+  std::string uuid;
+};
+folder_name parse_name(const std::string& name) {
+  folder_name result;
+  const char* const last = name.data() + name.size();
+  const auto [end, failed] = std::from_chars(name.data(), last, result.vm);
+  if (failed == std::errc{} && end != last && *end == '.') result.uuid = std::string{end + 1, last};
+  if (failed != std::errc{} || (end != last && uuid_of(result.uuid).empty())) return {};
+  return result;
+}
+
+/// A sparse file of at least that size.
+tl::expected<void, error> make_disk(const std::string& path, std::uint64_t bytes) {
+  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)};
+  if (!fd) return tl::unexpected(system_error("cannot create " + path));
+  if (::lseek(fd.get(), 0, SEEK_END) >= static_cast<off_t>(bytes)) return {};
+  if (::ftruncate(fd.get(), static_cast<off_t>(bytes)) != 0)
+    return tl::unexpected(system_error("cannot size " + path));
+  return {};
+}
+
+/// Another name for a file, or, where the file system has no second names, its only one.
+tl::expected<void, error> name_also(const std::string& path, const std::string& name) {
+  if (::link(path.c_str(), name.c_str()) == 0) return {};
+  return rename_to(path, name);
+}
+
+/// What the files below a directory take; a disk that has another name elsewhere counts there.
+std::uint64_t bytes_below(const std::string& directory, const std::atomic<bool>& stop) {
+  std::uint64_t bytes = 0;
+  std::error_code failed;
+  for (fs::recursive_directory_iterator at{directory, failed}, end; !failed && at != end && !stop;
+       at.increment(failed)) {
+    const auto file = look_at(at->path().string());
+    if (file && (file->st_nlink == 1 || at->path().filename() != old_disk_name))
+      bytes += held_bytes(*file);
+  }
+  return bytes;
+}
+
+/// What its disk takes; one that has another name elsewhere counts there.
+std::uint64_t disk_bytes_in(const std::string& directory) {
+  std::uint64_t bytes = 0;
+  const auto data = look_at(directory + "/" + data_name);
+  if (data && S_ISREG(data->st_mode)) bytes += held_bytes(*data);
+  const auto old = look_at(directory + "/" + old_disk_name);
+  if (old && S_ISREG(old->st_mode) && old->st_nlink == 1) bytes += held_bytes(*old);
+  return bytes;
+}
+
+tl::expected<void, error> write_record(const std::string& directory, const vm_files& files,
+                                       const vm_facts& facts) {
+  const vm_record record{files.vm.value(), files.name, files.tenant, files.uuid, facts};
+  if (read_record(directory) == record) return {};
+  return write_file(directory + "/" + record_name, encode(record), true);
+}
+
+bool same(const kept_files& a, const kept_files& b) {
+  return a.removed == b.removed && a.trash == b.trash && a.needs_room == b.needs_room &&
+         std::ranges::equal(a.list, b.list, {}, &pb::KeptFiles::SerializeAsString,
+                            &pb::KeptFiles::SerializeAsString);
+}
+
+tl::expected<void, error> make_disk_directory(const std::string& directory, const vm_files& files) {
+  if (auto made = make_folder(directory); !made) return made;
+  return write_record(directory, files, {});
+}
+
+/// It was here when the VM last ran, which would find it empty.
+error is_lost(const vm_files& files, const std::string& path) {
+  return make_error(errc::not_found, "its disk is not on this node any more: there is no " + path,
+                    "put it back, or start the VM with an empty one: `vm start " + files.name +
+                        " --accept-loss`");
+}
+
+}  // namespace
+
+std::uint64_t charged_disk_bytes(const std::string& data_dir) {
+  std::set<std::string> set_aside;
+  std::istringstream lines{read_file(data_dir + set_aside_name).value_or("")};
+  for (std::string line; std::getline(lines, line);) set_aside.insert(line);
+  std::uint64_t bytes = 0;
+  for (const std::string part : {"/disks/", "/vms/", "/trash/"})  // the last is free before long
+    for (const auto& name : names_in(data_dir + part))
+      if (!set_aside.contains(part + name)) bytes += disk_bytes_in(data_dir + part + name);
+  return bytes;
+}
+
+vm_files files_of(const pb::Vm& vm, cluster_id cluster) {
+  const auto text = [&](const std::string& id, made_for what) {
+    if (id.size() == uuid_bytes) return uuid_text(id);
+    return uuid_text(made_uuid(cluster, vm_id{vm.id()}, vm.created_index(), what));
+  };
+  vm_files files{
+      vm_id{vm.id()}, vm.spec().name(), vm.spec().tenant(), text(vm.uuid(), made_for::machine), {}};
+  const bool is_process = vm.backend() == pb::BACKEND_PROCESS;
+  files.own_disk = text({}, made_for::disk);
+  for (const auto& disk : vm.disks()) {
+    if (!disk.image().empty()) continue;
+    files.disks.push_back(text(disk.id(), made_for::disk));
+    const bool written = !disk.format().empty();
+    if (!disk.base().empty() && !written)
+      files.bases.push_back({files.disks.back(), disk.base(), disk.base_format(), disk.bytes()});
+    if (!disk.name().empty()) {
+      files.attached.push_back(
+          {files.disks.back(), disk.name(), disk.bytes(), written, disk.leaving()});
+      continue;
+    }
+    files.own_disk = files.disks.back();
+    if (written) files.written = is_process ? vm_files::place::folder : vm_files::place::disk;
+  }
+  // Before the cluster's level has risen a VM has no list of them. Later one without a disk may
+  // have had this one, which is no VM's or another's now.
+  if (vm.disks().empty() && vm.spec().disk_bytes() != 0) files.disks.push_back(files.own_disk);
+  for (const auto& id : vm.given_up_files())
+    if (auto known = uuid_text(id); !known.empty()) files.given_up.push_back(std::move(known));
+  files.goes_to_trash = vm.has_trashing();
+  files.keeps_disks = vm.keep_disks() || files.goes_to_trash;
+  files.keeps_folder = vm.trashing().folder();
+  return files;
+}
+
+std::string path_of_made_disk(const std::string& data_dir, const std::string& disk) {
+  return data_dir + "/images/disk-" + disk;
+}
+
+// ------------------------------------------------------------------ the store
+
+vm_store::vm_store(std::string data_dir) : data_dir_(std::move(data_dir)) {}
+vm_store::~vm_store() { stop(); }
+
+tl::expected<void, error> vm_store::start() {
+  for (const char* name : {"/vms", "/disks", "/trash"})
+    if (auto made = make_folder(data_dir_ + name); !made) return made;
+  // What an earlier life has moved there is removed from now on, whatever happens.
+  if (auto synced = sync_path(data_dir_ + "/trash"); !synced) return synced;
+  stopping_ = false;
+  thread_ = std::thread{[this] { work(); }};
+  return {};
+}
+
+void vm_store::stop() {
+  if (!thread_.joinable()) return;
+  {
+    const std::scoped_lock lock{mutex_};
+    stopping_ = true;
+  }
+  woken_.notify_all();
+  thread_.join();
+}
+
+std::string vm_store::directory_of(vm_id id) const { return data_dir_ + "/vms/" + to_string(id); }
+
+void vm_store::hold(vm_id id, const vm_files* files) {
+  const std::scoped_lock lock{mutex_};
+  std::set<std::string> ids;
+  if (files != nullptr) {
+    ids.insert(files->uuid);
+    ids.insert(files->disks.begin(), files->disks.end());
+  }
+  const auto [at, is_new] = held_.try_emplace(id);
+  if (!is_new && at->second == ids) return;
+  at->second = std::move(ids);
+  changed_ = true;
+  woken_.notify_all();
+}
+
+void vm_store::let_go(vm_id id) {
+  {
+    const std::scoped_lock lock{mutex_};
+    held_.erase(id);
+  }
+  wake();
+}
+
+void vm_store::settled() {
+  {
+    const std::scoped_lock lock{mutex_};
+    settled_ = true;
+  }
+  wake();
+}
+
+void vm_store::copies_are(disk_copies all) {
+  {
+    const std::scoped_lock lock{mutex_};
+    copies_ = std::move(all);
+  }
+  wake();
+}
+
+void vm_store::copies_are(vm_id id, std::set<std::string> disks) {
+  {
+    const std::scoped_lock lock{mutex_};
+    const auto known = copies_.find(id);
+    if (known == copies_.end() ? disks.empty() : known->second == disks) return;
+    if (disks.empty())
+      copies_.erase(known);
+    else
+      copies_[id] = std::move(disks);
+  }
+  wake();
+}
+
+void vm_store::wake() {
+  {
+    const std::scoped_lock lock{mutex_};
+    changed_ = true;
+  }
+  woken_.notify_all();
+}
+
+std::set<vm_id> vm_store::held() const {
+  const std::scoped_lock lock{mutex_};
+  std::set<vm_id> ids;
+  for (const auto& [id, unused] : held_) ids.insert(ids.end(), id);
+  return ids;
+}
+
+bool vm_store::in_use(const vm_record& owner, const std::string& id) const {
+  const std::scoped_lock lock{mutex_};
+  const auto found = held_.find(vm_id{owner.vm});
+  if (found != held_.end() && (id.empty() || found->second.empty() || found->second.contains(id)))
+    return true;
+  // A disk that another VM has by now, and has not opened yet.
+  return !id.empty() &&
+         std::ranges::any_of(held_, [&](const auto& vm) { return vm.second.contains(id); });
+}
+
+std::shared_ptr<const kept_files> vm_store::kept() const {
+  const std::scoped_lock lock{mutex_};
+  return kept_;
+}
+
+void vm_store::remove_kept(std::vector<std::string> ids) {
+  {
+    const std::scoped_lock lock{mutex_};
+    if (ids == to_remove_) return;
+    to_remove_ = std::move(ids);
+  }
+  wake();
+}
+
+// ------------------------------------------------------------------ start and end of a VM
+
+tl::expected<unique_fd, error> vm_store::open_directory(const vm_files& files) {
+  const std::scoped_lock names{names_};
+  const std::string directory = directory_of(files.vm);
+  if (files.written == vm_files::place::folder &&
+      (!look_at(directory) || is_foreign(directory, files)))
+    return tl::unexpected(is_lost(files, directory));
+  if (auto made = make_folder(directory); !made) return tl::unexpected(made.error());
+  auto lock = take_lock(directory + "/" + name_of::lock);
+  if (lock && is_foreign(directory, files)) {
+    if (auto moved = set_aside(directory); !moved) return tl::unexpected(moved.error());
+    if (auto made = make_folder(directory); !made) return tl::unexpected(made.error());
+    lock = take_lock(directory + "/" + name_of::lock);
+  }
+  if (!lock) return lock;
+  if (auto taken = take_over(files); !taken) return tl::unexpected(taken.error());
+  return lock;
+}
+
+tl::expected<void, error> vm_store::adopt(const vm_files& files) {
+  const std::scoped_lock names{names_};
+  const std::string directory = directory_of(files.vm);
+  if (!look_at(directory) || is_foreign(directory, files)) return {};
+  return take_over(files);
+}
+
+vm_facts vm_store::facts_of(const vm_files& files) const {
+  const auto record = read_record(directory_of(files.vm));
+  return record && record->uuid == files.uuid ? record->facts : vm_facts{};
+}
+
+tl::expected<void, error> vm_store::keep(const vm_files& files, const vm_facts& facts) {
+  return write_record(directory_of(files.vm), files, facts);
+}
+
+bool vm_store::is_taken(const vm_files& files) const {
+  return is_foreign(directory_of(files.vm), files);
+}
+
+/// Another VM's folder keeps its number and gets an id into its name, so that it can be asked for.
+tl::expected<void, error> vm_store::set_aside(const std::string& directory) {
+  const auto owner = owner_of(directory);
+  std::string aside = directory + "." + owner.uuid;
+  if (uuid_of(owner.uuid).empty() || look_at(aside)) aside = directory + "." + random_uuid();
+  if (auto moved = rename_to(directory, aside); !moved) return moved;
+  wake();
+  return {};
+}
+
+tl::expected<std::string, error> vm_store::open_disk(const vm_files& files, std::uint64_t bytes) {
+  const std::scoped_lock names{names_};
+  const std::string directory = data_dir_ + "/disks/" + files.own_disk;
+  const std::string path = directory + "/" + data_name;
+  const std::string second = directory_of(files.vm) + "/" + old_disk_name;
+  const bool was_written = files.written == vm_files::place::disk;
+  const auto disk = look_at(path);
+  auto other = look_at(second);
+  // The second name is another disk's: of one that was given up, or that somebody has replaced.
+  if (other && (disk ? !same_file(*disk, *other) : !was_written)) {
+    if (auto dropped = drop_second_name(second, *other, files); !dropped)
+      return tl::unexpected(dropped.error());
+    other.reset();
+  }
+  if (!disk && !other && was_written) return tl::unexpected(is_lost(files, path));
+  if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
+  if (!disk && other)
+    if (auto named = name_also(second, path); !named) return tl::unexpected(named.error());
+  if (!disk && !other)
+    if (auto taken = take_made(files, files.own_disk, path); !taken)
+      return tl::unexpected(taken.error());
+  if (auto made = make_disk(path, bytes); !made) return tl::unexpected(made.error());
+  if (!other) (void)::link(path.c_str(), second.c_str());
+  if (!disk)
+    if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
+  return path;
+}
+
+std::vector<disk_base> vm_store::to_make(const vm_files& files) const {
+  std::vector<disk_base> out;
+  const auto is_here = [this](const std::string& disk) {
+    return look_at(data_dir_ + "/disks/" + disk + "/" + data_name).has_value() ||
+           look_at(path_of_made_disk(data_dir_, disk)).has_value();
+  };
+  std::ranges::copy_if(files.bases, std::back_inserter(out),
+                       [&](const disk_base& b) { return !is_here(b.disk); });
+  return out;
+}
+
+/// A disk that begins as an image was made of it beforehand; any other begins empty.
+tl::expected<void, error> vm_store::take_made(const vm_files& files, const std::string& disk,
+                                              const std::string& path) const {
+  if (std::ranges::find(files.bases, disk, &disk_base::disk) == files.bases.end()) return {};
+  return rename_to(path_of_made_disk(data_dir_, disk), path);
+}
+
+tl::expected<std::vector<qemu_disk>, error> vm_store::open_attached(const vm_files& files) {
+  const std::scoped_lock names{names_};
+  std::vector<qemu_disk> out;
+  for (const auto& disk : files.attached) {
+    auto path = open_one(files, disk);
+    if (!path) return tl::unexpected(path.error());
+    out.push_back({std::move(*path), disk.name, disk.id});
+  }
+  return out;
+}
+
+tl::expected<std::string, error> vm_store::open_one(const vm_files& files,
+                                                    const attached_disk& disk) const {
+  const std::string directory = data_dir_ + "/disks/" + disk.id;
+  const std::string path = directory + "/" + data_name;
+  const bool is_here = look_at(path).has_value();
+  if (!is_here && disk.written) return tl::unexpected(is_lost(files, path));
+  if (auto made = make_disk_directory(directory, files); !made) return tl::unexpected(made.error());
+  if (!is_here)
+    if (auto taken = take_made(files, disk.id, path); !taken) return tl::unexpected(taken.error());
+  if (auto made = make_disk(path, disk.bytes); !made) return tl::unexpected(made.error());
+  if (!is_here)
+    if (auto synced = sync_disk(directory); !synced) return tl::unexpected(synced.error());
+  return path;
+}
+
+/// Of a disk that has no other name the folder becomes one of its own, which is kept.
+tl::expected<void, error> vm_store::drop_second_name(const std::string& path,
+                                                     const struct stat& disk,
+                                                     const vm_files& files) {
+  if (disk.st_nlink > 1 || held_bytes(disk) == 0) {
+    if (::unlink(path.c_str()) != 0)
+      return tl::unexpected(system_error("cannot remove the second name " + path));
+    return {};
+  }
+  const std::string directory = data_dir_ + "/disks/" + random_uuid();
+  if (auto made = make_disk_directory(directory, files); !made) return made;
+  if (auto moved = rename_to(path, directory + "/" + data_name); !moved) return moved;
+  wake();
+  return sync_disk(directory);
+}
+
+/// A folder without a record is the first release's: it has run the VM there, now or since this
+/// program did. Its disk is the VM's disk; one that it takes the place of is kept.
+tl::expected<void, error> vm_store::take_over(const vm_files& files) {
+  const std::string work = directory_of(files.vm);
+  if (read_record(work)) return {};
+  const std::string second = work + "/" + old_disk_name;
+  const std::string directory = data_dir_ + "/disks/" + files.own_disk;
+  const auto used = look_at(second);
+  const auto disk = look_at(directory + "/" + data_name);
+  if (used && !(disk && (same_file(*disk, *used) || held_bytes(*used) == 0))) {
+    if (disk) {
+      if (auto moved = rename_to(directory, data_dir_ + "/disks/" + random_uuid()); !moved)
+        return moved;
+      wake();
+    }
+    if (auto made = make_disk_directory(directory, files); !made) return made;
+    if (auto named = name_also(second, directory + "/" + data_name); !named) return named;
+    if (auto synced = sync_disk(directory); !synced) return synced;
+  }
+  return write_record(work, files, {});
+}
+
+tl::expected<void, error> vm_store::sync_disk(const std::string& directory) const {
+  if (auto synced = sync_path(directory); !synced) return synced;
+  return sync_path(data_dir_ + "/disks");
+}
+
+tl::expected<void, error> vm_store::remove(const vm_files& files) {
+  const std::scoped_lock names{names_};
+  std::vector<std::string> paths;
+  if (const auto directory = directory_of(files.vm);
+      !files.keeps_folder && !is_foreign(directory, files))
+    paths.push_back(directory);
+  const auto stays = [&](const std::string& disk) {
+    const auto named = std::ranges::find(files.attached, disk, &attached_disk::id);
+    if (named == files.attached.end()) return files.keeps_disks;
+    return named->name == firmware_disk_name ? files.goes_to_trash
+                                             : files.keeps_disks || named->leaves;
+  };
+  for (const auto& disk : files.disks)
+    if (!stays(disk)) paths.push_back(data_dir_ + "/disks/" + disk);
+  bool moved = false;
+  for (const auto& path : paths) {
+    if (!look_at(path)) continue;
+    if (auto discarded = discard(path); !discarded) return discarded;
+    moved = true;
+  }
+  {
+    const std::scoped_lock lock{mutex_};
+    if (files.goes_to_trash) {  // not set aside until the cluster lists them there
+      copies_[files.vm] = {files.disks.begin(), files.disks.end()};
+      copies_[files.vm].insert(files.uuid);
+    } else {
+      deleted_.insert(files.given_up.begin(), files.given_up.end());
+    }
+  }
+  wake();
+  return moved ? sync_path(data_dir_ + "/trash") : tl::expected<void, error>{};
+}
+
+tl::expected<void, error> vm_store::discard(const std::string& path) {
+  return rename_to(path, data_dir_ + "/trash/" + random_uuid());
+}
+
+// ------------------------------------------------------------------ what is kept
+
+std::optional<vm_store::folder> vm_store::look_at_work(const std::string& name) const {
+  const auto parsed = parse_name(name);
+  if (parsed.vm == 0) return std::nullopt;
+  const std::string path = data_dir_ + "/vms/" + name;
+  auto owner = owner_of(path);
+  owner.vm = parsed.vm;
+  const auto id = parsed.uuid.empty() ? owner.uuid : parsed.uuid;
+  // The first release's folder of a VM that is here belongs to it, whatever id it has.
+  const bool old = !look_at(path + "/" + record_name);
+  const bool used = parsed.uuid.empty() && in_use(owner, old ? std::string{} : id);
+  if (id.empty() && !used) return std::nullopt;  // made a moment ago, or never used
+  const auto disk = look_at(path + "/" + old_disk_name);
+  return folder{path, id, std::move(owner), disk && disk->st_nlink == 1, used};
+}
+
+std::optional<vm_store::folder> vm_store::look_at_disk(const std::string& name) const {
+  if (uuid_of(name).empty()) return std::nullopt;
+  const std::string path = data_dir_ + "/disks/" + name;
+  auto owner = owner_of(path);
+  if (owner.vm == 0 && !look_at(path + "/" + data_name)) return std::nullopt;  // being made
+  const bool used = in_use(owner, name);
+  return folder{path, name, std::move(owner), true, used};
+}
+
+std::vector<vm_store::folder> vm_store::look() const {
+  std::vector<folder> result;
+  for (const auto& name : names_in(data_dir_ + "/vms"))
+    if (auto found = look_at_work(name)) result.push_back(std::move(*found));
+  for (const auto& name : names_in(data_dir_ + "/disks"))
+    if (auto found = look_at_disk(name)) result.push_back(std::move(*found));
+  return result;
+}
+
+void vm_store::work() {
+  background quiet;
+  std::unique_lock lock{mutex_};
+  while (!stopping_) {
+    const auto has_news = [this] { return changed_ || stopping_; };
+    if (!trash_.empty() && !woken_.wait_for(lock, trash_every, has_news)) {
+      lock.unlock();
+      look_at_trash_again();
+      lock.lock();
+      continue;
+    }
+    woken_.wait(lock, has_news);
+    changed_ = false;
+    lock.unlock();
+    carry_out_removals();
+    list();
+    for (const auto& name : names_in(data_dir_ + "/trash"))
+      remove_tree(data_dir_ + "/trash/" + name, stopping_, quiet);
+    lock.lock();
+    woken_.wait_for(lock, look_every, [this] { return stopping_.load(); });
+  }
+}
+
+void vm_store::carry_out_removals() {
+  std::map<std::string, std::uint64_t> asked;  // up to which stamp
+  std::set<std::string> deleted;
+  for (const auto& id : to_remove()) {
+    auto& newest = asked[uuid_text(files_of_removal(id))];
+    newest = std::max(newest, newest_of_removal(id));
+  }
+  {
+    const std::scoped_lock lock{mutex_};
+    deleted.swap(deleted_);
+  }
+  if (asked.empty() && deleted.empty()) return;
+  const auto is_meant = [&](const folder& one) {
+    if (one.used) return false;
+    const auto found = asked.find(one.id);
+    // What has a newer stamp this node was given since, and has yet to hear of it.
+    return deleted.contains(one.id) ||
+           (found != asked.end() && disks::last_written(one.path) <= found->second);
+  };
+  for (const auto& found : look()) {
+    if (!is_meant(found)) continue;
+    const std::scoped_lock names{names_};
+    // Since then a VM may have come that uses it, or another folder by that name.
+    const auto name = fs::path{found.path}.filename().string();
+    const auto one = fs::path{found.path}.parent_path().filename() == "vms" ? look_at_work(name)
+                                                                            : look_at_disk(name);
+    if (one && one->id == found.id && is_meant(*one)) discard_kept(*one);
+  }
+  (void)sync_path(data_dir_ + "/trash");
+}
+
+void vm_store::discard_kept(const folder& one) {
+  // A folder in which something still lives goes later.
+  const std::string lock_path = one.path + "/" + name_of::lock;
+  const auto lock = look_at(lock_path) ? take_lock(lock_path) : unique_fd{};
+  if (!lock) return wake();
+  drop_names(one);
+  (void)discard(one.path);
+}
+
+/// A disk is gone, and its space free, when its last name is.
+void vm_store::drop_names(const folder& disk) const {
+  const auto data = look_at(disk.path + "/" + data_name);
+  if (!data) return;
+  const std::string work = directory_of(vm_id{disk.owner.vm});
+  for (const auto& directory : {work, work + "." + disk.owner.uuid}) {
+    const std::string path = directory + "/" + old_disk_name;
+    if (const auto other = look_at(path); other && same_file(*data, *other)) ::unlink(path.c_str());
+  }
+}
+
+void vm_store::list() {
+  auto now = std::make_shared<kept_files>();
+  std::set<std::string> present;
+  std::string set_aside;
+  std::map<std::string, std::uint64_t> sizes;
+  const auto copies = this->copies();
+  // Those that were asked for before it looks: of a later one something may have come since.
+  const auto asked = to_remove();
+  for (const auto& one : look()) {
+    present.insert(one.id);
+    if (one.used || copies.contains(one.id)) continue;
+    set_aside += one.path.substr(data_dir_.size()) + "\n";
+    const auto known = sizes_.find(one.path);
+    const auto bytes = known == sizes_.end() ? bytes_below(one.path, stopping_) : known->second;
+    sizes.emplace(one.path, bytes);
+    pb::KeptFiles file;
+    file.set_id(uuid_of(one.id));
+    file.set_vm(one.owner.name);
+    file.set_tenant(one.owner.tenant);
+    file.set_bytes(bytes);
+    file.set_disk(one.disk);
+    now->list.push_back(std::move(file));
+  }
+  sizes_ = std::move(sizes);
+  std::ranges::sort(now->list, [](const pb::KeptFiles& a, const pb::KeptFiles& b) {
+    return std::tuple{b.disk(), b.bytes(), a.id()} < std::tuple{a.disk(), a.bytes(), b.id()};
+  });
+  if (now->list.size() > limits::kept_files_max) now->list.resize(limits::kept_files_max);
+  for (const auto& id : asked)
+    if (!present.contains(uuid_text(files_of_removal(id)))) now->removed.push_back(id);
+  look_at_trash(*now);
+  publish(std::move(now), std::move(set_aside));
+}
+
+std::vector<std::string> vm_store::to_remove() const {
+  const std::scoped_lock lock{mutex_};
+  return to_remove_;
+}
+
+void vm_store::publish(std::shared_ptr<kept_files> now, std::string set_aside) {
+  {
+    const std::scoped_lock lock{mutex_};
+    if (!settled_ || stopping_) return;
+    if (!kept_ || !same(*kept_, *now)) kept_ = std::move(now);
+  }
+  // What a full disk does not take is tried again with the next list.
+  if (set_aside != set_aside_ && write_file(data_dir_ + set_aside_name, set_aside, true))
+    set_aside_ = std::move(set_aside);
+}
+
+}  // namespace blixard::vm

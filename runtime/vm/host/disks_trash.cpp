@@ -1,0 +1,131 @@
+// The store's part in the trash: files of deleted VMs stay where they are, and are looked at.
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <utility>
+
+#include "messages/limits.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/directories.hpp"
+#include "runtime/vm/host/disks.hpp"
+#include "runtime/vm/qemu/seed.hpp"
+
+namespace blixard::vm {
+namespace {
+
+/// Less than 1 GiB is free, and less than a tenth.
+bool is_nearly_full(const std::string& directory) {
+  struct statvfs info {};
+  if (::statvfs(directory.c_str(), &info) != 0) return false;
+  const std::uint64_t free_bytes = std::uint64_t{info.f_bavail} * info.f_frsize;
+  return free_bytes < 1024 * limits::MiB && info.f_bavail < info.f_blocks / 10;
+}
+
+/// What the files below it take.
+std::uint64_t space_of(const std::string& directory, const std::atomic<bool>& stop) {
+  constexpr std::uint64_t unit_bytes = 512;  // of st_blocks
+  std::uint64_t bytes = 0;
+  std::error_code failed;
+  for (std::filesystem::recursive_directory_iterator at{directory, failed}, end;
+       !failed && at != end && !stop; at.increment(failed)) {
+    struct stat file {};
+    // That is a second name of its disk.
+    if (at->path().filename() == "disk.raw" || ::lstat(at->path().c_str(), &file) != 0) continue;
+    bytes += static_cast<std::uint64_t>(file.st_blocks) * unit_bytes;
+  }
+  return bytes;
+}
+
+bool is_folder_of(const std::string& directory, const std::string& uuid) {
+  const auto text = read_file(directory + "/vm.json");
+  if (!text) return false;
+  const auto record = decode_record(*text);
+  return record && record->uuid == uuid;
+}
+
+}  // namespace
+
+void vm_store::trash_is(std::vector<trashed_files> all) {
+  {
+    const std::scoped_lock lock{mutex_};
+    if (all == trash_) return;
+    trash_ = std::move(all);
+  }
+  wake();
+}
+
+/// What is here for a reason, though no VM is.
+std::set<std::string> vm_store::copies() const {
+  const std::scoped_lock lock{mutex_};
+  std::set<std::string> ids;
+  for (const auto& [id, disks] : copies_) ids.insert(disks.begin(), disks.end());
+  for (const auto& files : trash_) {
+    ids.insert(files.disks.begin(), files.disks.end());
+    ids.insert(files.folder);
+  }
+  return ids;
+}
+
+void vm_store::look_at_trash(kept_files& into) {
+  std::unique_lock lock{mutex_};
+  const auto all = trash_;
+  lock.unlock();
+  // False: something of it still lives, or it has been taken back.
+  const auto drop_secrets = [this](const trashed_files& files, const std::string& work) {
+    const std::scoped_lock names{names_};
+    if (in_use({.vm = files.vm.value()}, files.folder) || !take_lock(work + "/" + name_of::lock))
+      return false;
+    for (const char* name : {name_of::spec, seed_name}) ::unlink((work + "/" + name).c_str());
+    return true;
+  };
+  std::map<std::string, std::uint64_t> sizes;
+  into.trash.clear();
+  for (const auto& files : all) {
+    const auto work = directory_of(files.vm);
+    const bool has_folder = !files.folder.empty() && is_folder_of(work, files.folder);
+    const bool whole = std::ranges::all_of(files.needed, [&](const std::string& id) {
+      return id == files.folder
+                 ? has_folder
+                 : ::access((data_dir_ + "/disks/" + id + "/data").c_str(), F_OK) == 0;
+    });
+    const auto known = trash_sizes_.find(files.key);
+    const bool is_known = whole && known != trash_sizes_.end();
+    const bool rests = is_known || !has_folder || drop_secrets(files, work);
+    std::uint64_t bytes = is_known ? known->second : 0;
+    if (!is_known && rests) {
+      if (has_folder) bytes += space_of(work, stopping_);
+      for (const auto& id : files.disks) bytes += space_of(data_dir_ + "/disks/" + id, stopping_);
+    }
+    if (whole && rests) sizes.emplace(files.key, bytes);
+    into.trash.push_back({files.key, whole, bytes});
+  }
+  trash_sizes_ = std::move(sizes);
+  into.needs_room =
+      !all.empty() && names_in(data_dir_ + "/trash").empty() && is_nearly_full(data_dir_);
+}
+
+/// Nobody tells when a file is taken away, or the file system fills up.
+void vm_store::look_at_trash_again() {
+  const auto before = kept();
+  if (!before) return;
+  auto now = std::make_shared<kept_files>(*before);
+  look_at_trash(*now);
+  if (now->trash == before->trash && now->needs_room == before->needs_room) return;
+  const std::scoped_lock lock{mutex_};
+  kept_ = std::move(now);
+}
+
+tl::expected<void, error> vm_store::remove_file(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return {};
+  if (auto discarded = discard(path); !discarded) return discarded;
+  wake();
+  return sync_path(std::filesystem::path{path}.parent_path());
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,106 @@
+#include "runtime/vm/host/last_run.hpp"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/utf8.hpp"
+#include "runtime/guard/shared/console.hpp"
+#include "runtime/vm/host/launch.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr std::size_t last_words_lines = 3;
+constexpr std::size_t last_words_bytes = 400;
+
+/// The last lines that the VM itself has printed since its last start, joined.
+std::string tail_since_start(const std::string& log) {
+  auto words = read_own_lines(log, 40);
+  // What QEMU says of each page that a warm start has kept it from giving back
+  // (ram_protection.hpp).
+  std::erase_if(words, [](const std::string& line) {
+    return line.empty() || line.find("ram_block_discard_range") != std::string::npos;
+  });
+  std::string text;
+  const std::size_t first = words.size() - std::min(words.size(), last_words_lines);
+  for (std::size_t i = first; i < words.size(); ++i)
+    text.append(text.empty() ? "" : " | ").append(words[i]);
+  return std::string{utf8_tail(text, last_words_bytes)};
+}
+
+std::string last_words(const std::string& directory, backend_kind backend) {
+  std::string text;
+  if (backend == backend_kind::qemu) text = tail_since_start(directory + "/" + name_of::errors);
+  return text.empty() ? tail_since_start(directory + "/" + name_of::console) : text;
+}
+
+}  // namespace
+
+tl::expected<launch_plan, error> read_plan(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name_of::spec);
+  if (!text) return tl::unexpected(text.error());
+  return decode_plan(*text);
+}
+
+tl::expected<guard_state, error> read_state(const std::string& directory) {
+  const auto text = read_file(directory + "/" + name_of::state);
+  if (!text) return tl::unexpected(text.error());
+  return decode_state(*text);
+}
+
+exit_info how_it_ended(const std::string& directory, backend_kind backend) {
+  exit_info info;
+  const auto state = read_state(directory);
+  if (state && state->phase == guard_phase::exited) {
+    info.by = state->by;
+    info.reason = state->reason;
+    info.finished = state->finished;
+    info.has_memory = state->kept.is == kept_memory::step::saved ||
+                      state->kept.is == kept_memory::step::not_loaded;
+    info.host_stops = state->stopping;
+  } else {
+    info.by = ended_by::itself;
+    info.reason = "its guard ended without a record (was it killed?)";
+    const auto log = read_tail(directory + "/" + name_of::guard_log, 1);
+    if (!log.empty()) info.reason += ": " + log.front();
+  }
+  if (info.by != ended_by::lease) info.tail = last_words(directory, backend);
+  return info;
+}
+
+bool end_counts(const launch_plan& plan, const guard_state* state, const pb::Vm& vm) {
+  const auto phase = vm.phase();
+  const bool same_wish = plan.generation == vm.generation();
+  // Its guard was killed with it: by the host's end as a rule. The cluster knows if it was not.
+  if (state == nullptr || state->phase != guard_phase::exited)
+    return same_wish && phase == pb::PHASE_FAILED;
+  if (state->stopping) return false;  // ended by its host
+  switch (state->by) {
+    case ended_by::lease:
+      return false;
+    case ended_by::command:  // also of one that hung
+      return same_wish && phase == pb::PHASE_FAILED;
+    case ended_by::itself:
+    case ended_by::start:
+      break;
+  }
+  // Told to pause or to go on it is the same run; told to start or to restart it is scheduled.
+  return same_wish || phase == pb::PHASE_RUNNING || phase == pb::PHASE_PAUSED ||
+         phase == pb::PHASE_FAILED || phase == pb::PHASE_STOPPED;
+}
+
+void recall_disks(vm_facts& facts, const launch_plan& plan, const pb::Vm& vm) {
+  const auto& image = vm.spec().qemu().disk_image();
+  facts.opened = std::ranges::find(plan.argv, "-blockdev") != plan.argv.end();
+  if (image.empty()) return;
+  const auto path = std::filesystem::absolute(image).lexically_normal().string();
+  const auto format = format_in(plan, path);
+  if (format.empty()) return;
+  facts.image = path;
+  facts.image_format = format;
+  facts.image_trusted = true;
+}
+
+}  // namespace blixard::vm

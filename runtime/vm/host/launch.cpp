@@ -1,0 +1,518 @@
+#include "runtime/vm/host/launch.hpp"
+
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
+#include <thread>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/identity.hpp"
+#include "messages/domain/vm_devices.hpp"
+#include "messages/domain/vm_pending.hpp"
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/domain/vm_suspension.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/vm/host/devices.hpp"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/host/user_network.hpp"
+#include "runtime/vm/qemu/firmware.hpp"
+#include "runtime/vm/qemu/image.hpp"
+#include "runtime/vm/qemu/ovmf.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+#include "runtime/vm/qemu/qemu_capabilities.hpp"
+#include "runtime/vm/qemu/resize.hpp"
+#include "runtime/vm/qemu/seed.hpp"
+#include "runtime/vm/qemu/tpm.hpp"
+#include "runtime/vm/qemu/windows.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr const char* default_path =
+    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// What runs where a process VM names no command: says that it lives, ends when asked to.
+constexpr const char* default_command =
+    "trap 'echo stopping; exit 0' TERM; n=0; echo \"$BLIXARD_VM ready\"; "
+    "while :; do n=$((n+1)); echo \"$BLIXARD_VM tick $n\"; sleep 1 & wait $!; done";
+
+/// Disks that a VM can get while it runs. Each costs its boot some milliseconds.
+constexpr std::uint32_t free_ports = 4;
+
+/// What `vm set` may make of it while it runs. A guest keeps half a MiB for each processor that may
+/// come, and 64 MiB beside its memory where more may come above 4 GiB, unless some of it lies there
+/// anyway: on a q35 with 2.75 GiB or more.
+void leave_room(qemu_request& r, unsigned address_bits) {
+  constexpr std::uint32_t times = 4;
+  constexpr std::uint64_t lies_high_bytes = 2816 * limits::MiB;
+  constexpr std::uint64_t more_bytes = 64 * limits::GiB;
+  r.vcpus_max = r.vcpus;
+  r.memory_max_bytes = r.memory_bytes;
+  if (is_microvm(r)) return;
+  // A guest with secure boot has hung when it got a processor.
+  if (!r.secure_boot)
+    r.vcpus_max = std::max(
+        r.vcpus, std::min({r.vcpus * times, std::thread::hardware_concurrency(), vcpus_max}));
+  if (r.memory_bytes < lies_high_bytes) return;
+  const auto block = memory_block_of(r.memory_bytes);
+  const auto most =
+      std::min({r.memory_bytes * times, r.memory_bytes + more_bytes, memory_within(address_bits)});
+  r.memory_max_bytes = std::max(r.memory_bytes, most / block * block);
+}
+
+want want_of(pb::Desired d) {
+  switch (d) {
+    case pb::DESIRED_STOPPED:
+      return want::stopped;
+    case pb::DESIRED_PAUSED:
+      return want::paused;
+    case pb::DESIRED_DELETED:
+      return want::deleted;
+    case pb::DESIRED_RUNNING:
+    case pb::Desired_INT_MIN_SENTINEL_DO_NOT_USE_:
+    case pb::Desired_INT_MAX_SENTINEL_DO_NOT_USE_:
+      break;
+  }
+  return want::running;
+}
+
+bool offers(const std::vector<backend_kind>& backends, backend_kind kind) {
+  return std::find(backends.begin(), backends.end(), kind) != backends.end();
+}
+
+bool has_nul(const std::string& text) { return text.find('\0') != std::string::npos; }
+
+restart_when when_of(pb::RestartWhen w) {
+  if (w == pb::RESTART_ALWAYS) return restart_when::always;
+  return w == pb::RESTART_NEVER ? restart_when::never : restart_when::failed;
+}
+
+std::string absolute(const std::string& path) {
+  return path.empty() ? path : std::filesystem::absolute(path).lexically_normal().string();
+}
+
+/// Fills in kernel and initrd: the VM's, the node's, the default guest's. The last of these says on
+/// its console when it is up, unless it is told to use another init or console: that goes into the
+/// plan.
+tl::expected<void, error> choose_kernel(launch_plan& plan, qemu_request& r,
+                                        const launch_context& context) {
+  if (!r.kernel.empty() || !r.disk_image.empty() || r.boots_from_disk) return {};
+  if (!context.guest_kernel.empty()) {
+    r.kernel = absolute(context.guest_kernel);
+    r.initrd = absolute(context.guest_initrd);
+    return {};
+  }
+  auto guest = default_guest();
+  if (!guest)
+    return tl::unexpected(make_error(errc::not_found, guest.error().message,
+                                     guest.error().hint + ", or give the VM a --disk-image"));
+  r.kernel = guest->kernel;
+  r.initrd = guest->initrd;
+  const auto told = [&r](std::string_view word) {
+    return r.append.find(word) != std::string::npos;
+  };
+  if (!told("init=") && !told("console=")) plan.ready_text = default_guest_ready;
+  return {};
+}
+
+/// Decides once what the disk image is: `known` is what the cluster says.
+tl::expected<void, error> choose_format(vm_facts& facts, const pb::VmSpec& spec,
+                                        const std::string& image, const std::string& known) {
+  if (facts.image != image) facts = {.image = image, .opened = facts.opened};
+  if (!known.empty()) facts.image_format = known;
+  if (facts.image_format.empty()) {
+    auto found = find_image_format(image);
+    if (!found) return tl::unexpected(found.error());
+    facts.image_format = std::move(*found);
+  }
+  if (facts.image_format != "qcow2" || facts.image_trusted) return {};
+  std::vector<std::string> allowed;
+  for (const auto& name : spec.qemu().backing_images()) allowed.push_back(absolute(name));
+  return check_named_files(image, allowed);
+}
+
+/// A relative path counts from wherever the node was started; newer clusters refuse it.
+error with_folder(error e, const pb::VmSpec& spec) {
+  const auto& image = spec.qemu().disk_image();
+  if (e.code == errc::not_found && !image.empty() && image.front() != '/')
+    e.hint = "'" + image +
+             "' is not an absolute path: it is relative to the folder in which the node " +
+             "was started";
+  return e;
+}
+
+/// Its own disk first, as the copies have them.
+tl::expected<void, error> plan_disks(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
+                                     const launch_context& context) {
+  const auto own_bytes = vm.spec().disk_bytes();
+  if (own_bytes != 0) {
+    auto disk = context.scratch_disk(own_bytes);
+    if (!disk) return tl::unexpected(disk.error());
+    r.disks.push_back({std::move(*disk), {}});
+  }
+  if (disk_bytes_of(vm.spec()) > own_bytes || firmware_disk_of(vm) != nullptr) {
+    auto disks = context.attached_disks();
+    if (!disks) return tl::unexpected(disks.error());
+    r.disks.insert(r.disks.end(), disks->begin(), disks->end());
+  }
+  r.copied = is_copied(vm) && context.copied.node != 0;
+  if (!r.copied) return {};
+  plan.copied = context.copied;
+  plan.copied.lag_seconds = vm.spec().copy_lag_seconds();
+  for (const auto& disk : r.disks)
+    plan.copied.folders.push_back(disk.path.substr(0, disk.path.rfind('/')));
+  plan.copied.unstamped = unstamped_of(vm, plan.copied.folders);
+  return {};
+}
+
+/// As a BIOS looks at it. A disk that was only partitioned, or has a file system on all of it, has
+/// none.
+bool has_boot_code(std::string_view head) {
+  constexpr std::size_t mark = 510;
+  return head.size() > mark + 1 && head[0] != '\0' && head[mark] == '\x55' &&
+         head[mark + 1] == '\xaa';
+}
+
+tl::unexpected<error> needs_uefi() {
+  return tl::unexpected(make_error(errc::unsupported,
+                                   "its disk starts only with UEFI, and it has a BIOS",
+                                   "stop it, and give it --firmware uefi: see `help vm set`"));
+}
+
+tl::unexpected<error> boots_nothing() {
+  return tl::unexpected(make_error(errc::unsupported, "its disk has no boot code",
+                                   "restore a snapshot or a backup, or give it a --kernel"));
+}
+
+/// Whether the VM's firmware starts from the disk that begins so. Errors: it is to, and cannot.
+/// Another system in its place is nothing that anybody has asked for.
+tl::expected<bool, error> starts_from(std::string_view head, const pb::VmSpec& spec) {
+  if (may_boot_cd(spec)) return true;  // it goes on to its drives
+  const auto needs = firmware_of(head);
+  if (is_uefi(spec))  // which says itself where it finds nothing
+    return spec.boots_own_disk() || needs == pb::FIRMWARE_UEFI || needs == pb::FIRMWARE_BOTH;
+  if (!spec.boots_own_disk()) return has_boot_code(head);
+  // Who asks for a BIOS knows better than we what that code is good for.
+  const bool insists = spec.firmware() == pb::FIRMWARE_BIOS && has_boot_code(head);
+  if (needs == pb::FIRMWARE_UEFI && !insists) return needs_uefi();
+  if (!has_boot_code(head)) return boots_nothing();
+  return true;
+}
+
+/// Whether the guest has its network cards on QEMU's user-mode network. On a node without a network
+/// of its own, a guest that resumes from saved memory keeps the cards that it has, or has none.
+bool has_user_links(const launch_context& context) {
+  if (context.link_mtu != 0) return false;
+  return context.incoming == nullptr ? context.has_nat : !context.incoming->links.empty();
+}
+
+/// Made anew for each start: its guest knows by the machine's UUID that it has been there before.
+tl::expected<void, error> plan_seed(qemu_request& r, const pb::Vm& vm,
+                                    const launch_context& context) {
+  if (!vm.spec().has_first_boot()) return {};
+  r.seed = absolute(context.directory + "/" + seed_name);
+  const bool has_links = context.link_mtu != 0 || has_user_links(context);
+  return write_file(r.seed, make_seed(vm, context.uuid, has_links), false);
+}
+
+tl::expected<void, error> plan_forwards(qemu_request& r, const pb::VmSpec& spec) {
+  for (const auto& port : spec.ports()) {
+    if (port.host() > UINT16_MAX || port.guest() > UINT16_MAX)
+      return tl::unexpected(make_error(errc::invalid_argument, "ports go up to 65535"));
+    r.ports.push_back(
+        {static_cast<std::uint16_t>(port.host()), static_cast<std::uint16_t>(port.guest())});
+  }
+  return {};
+}
+
+/// The VM is to have its links of the node's network; `mtu` is that of those with addresses of the
+/// cluster. A bridge has one of its own.
+void plan_taps(launch_plan& plan, qemu_request& r, const pb::Vm& vm, std::uint32_t mtu) {
+  for (const auto& nic : vm.nics()) {
+    plan.taps.push_back(tap_name(made_mac_of(nic)));
+    r.links.push_back({hex_of(nic.mac(), ":"), nic.address().empty() ? 0 : mtu});
+  }
+  if (!r.links.empty()) r.ports.clear();  // the node forwards them
+}
+
+void plan_user_links(launch_plan& plan, qemu_request& r, const pb::Vm& vm, bool has_nat) {
+  const auto& given = vm.spec().first_boot().hostname();
+  const auto& hostname = given.empty() ? vm.spec().name() : given;
+  for (const auto& nic : vm.nics()) {
+    r.links.push_back({hex_of(nic.mac(), ":"), 0});
+    r.user_links.push_back(user_network_options(nic.address(), hostname, has_nat));
+  }
+  plan.has_user_links = !r.links.empty();
+  if (plan.has_user_links) r.ports.clear();  // nat_ports_hook.hpp opens them
+}
+
+/// What its guard and the next supervisor have to know of the machine.
+void note_machine(launch_plan& plan, const qemu_request& r) {
+  for (const auto& disk : r.disks) {
+    const auto folder = disk.path.substr(0, disk.path.rfind('/'));
+    plan.disks.push_back(folder.substr(folder.rfind('/') + 1));
+    if (!disk.name.empty() && disk.name != firmware_disk_name && !is_microvm(r))
+      plan.ports.push_back(disk.id);
+  }
+  plan.ports.resize(plan.ports.size() + r.free_ports);
+  plan.accelerator = r.accelerator;
+  plan.uefi = !r.uefi_code.empty();
+  plan.guard_qmp = true;  // qemu_argv() sees to it
+  plan.vcpus = r.vcpus;
+  plan.memory_bytes = r.memory_bytes;
+  plan.vcpus_max = r.vcpus_max;
+  plan.memory_max_bytes = r.memory_max_bytes;
+  for (const auto& port : r.ports) plan.forwards.push_back(text_of_forward(port));
+  plan.env = {default_path, "HOME=/nonexistent", "LANG=C.UTF-8"};
+  plan.shape = encode(shape_of(r));
+}
+
+/// It is the run that it was elsewhere, or before.
+void note_run(launch_plan& plan, const machine_shape& shape) {
+  plan.incoming = true;
+  plan.ready_text.clear();
+  plan.presses_keys = false;
+  plan.ports = shape.disk_ports;
+  plan.vcpus += static_cast<std::uint32_t>(shape.more_processors.size());
+  plan.memory_bytes = shape.run.memory_bytes;
+  plan.restarts = shape.run.restarts;
+  plan.set_index = shape.run.set_index;
+  plan.started_index = shape.run.started_index;
+}
+
+/// The guest of a test looks for the cards and disks of the VM that the backup was taken of.
+void look_like_original(qemu_request& r, const pb::Vm& vm) {
+  for (const auto& mac : vm.test().macs()) r.loose_cards.push_back(hex_of(mac, ":"));
+  const auto added = "-" + vm.spec().name();
+  for (auto& disk : r.disks)
+    if (disk.name.ends_with(added)) disk.name.resize(disk.name.size() - added.size());
+}
+
+/// Once its disks are known.
+tl::expected<void, error> add_tpm_and_windows(launch_plan& plan, qemu_request& r, const pb::Vm& vm,
+                                              const qemu_info& host) {
+  r.windows = windows_machine_of(vm);
+  if (r.windows.is) {
+    const std::time_t now = std::time(nullptr);
+    std::tm here{};
+    ::localtime_r(&now, &here);
+    r.clock_seconds = windows_clock_seconds(vm, now, here.tm_gmtoff);
+    plan.presses_keys = !r.devices.drives.empty() && !r.disks.empty() &&
+                        firmware_of(head_of_disk(r.disks.front().path, "raw")) == pb::FIRMWARE_NONE;
+  }
+  r.tpm = vm.spec().tpm();
+  if (!r.tpm) return {};
+  return plan_tpm(vm, r, host.swtpm).map([&](tpm_plan tpm) { plan.tpm = std::move(tpm); });
+}
+
+tl::expected<void, error> give_devices(qemu_request& r, const pb::Vm& vm,
+                                       const launch_context& context) {
+  return devices_of(vm, context).map([&r](qemu_devices all) { r.devices = std::move(all); });
+}
+
+tl::expected<void, error> take_incoming(qemu_request& r, const launch_context& context) {
+  if (context.incoming == nullptr) return {};
+  if (context.fit)
+    if (auto fitted = context.fit(r); !fitted) return fitted;
+  return take_shape(r, *context.incoming);
+}
+
+tl::expected<void, error> plan_qemu(launch_plan& plan, const pb::Vm& vm,
+                                    const launch_context& context) {
+  const auto& spec = vm.spec();
+  const qemu_info& host = detect_qemu();
+  if (host.binary.empty()) return tl::unexpected(make_error(errc::unsupported, host.why));
+  qemu_request r;
+  r.binary = host.binary;
+  r.accelerator = host.accelerator;
+  r.name = spec.name();
+  r.uuid = plan.uuid;
+  r.vcpus = std::max(spec.vcpus(), 1U);
+  r.memory_bytes = spec.memory_bytes();
+  r.kernel = absolute(spec.qemu().kernel());
+  r.initrd = absolute(spec.qemu().initrd());
+  r.append = spec.qemu().append();
+  r.disk_image = absolute(spec.qemu().disk_image());
+  if (auto added = plan_forwards(r, spec); !added) return added;
+  if (auto chosen = choose_firmware(vm, r); !chosen) return chosen;
+  if (auto given = give_devices(r, vm, context); !given) return given;
+  // What a snapshot was taken of may have had its system from elsewhere.
+  const bool may_boot_from_disk =
+      r.kernel.empty() && (!spec.image().empty() || spec.boots_from_cd() || may_boot_cd(spec));
+  if (may_boot_from_disk)
+    if (auto found = plan_disks(plan, r, vm, context); !found) return found;
+  if (may_boot_from_disk && context.incoming != nullptr) {
+    r.boots_from_disk = !context.incoming->kernel;  // whatever its guest has written since
+  } else if (may_boot_from_disk) {
+    const auto head = r.disks.empty() ? std::string{} : head_of_disk(r.disks.front().path, "raw");
+    const auto starts = starts_from(head, spec);
+    if (!starts) return tl::unexpected(starts.error());
+    r.boots_from_disk = *starts;
+  }
+  if (auto chosen = choose_kernel(plan, r, context); !chosen) return chosen;
+  if (auto there = check_qemu_files(r); !there)
+    return tl::unexpected(with_folder(there.error(), spec));
+  vm_facts unknown;
+  auto& facts = context.facts == nullptr ? unknown : *context.facts;
+  if (!r.disk_image.empty()) {
+    std::string known;
+    for (const auto& disk : vm.disks())
+      if (disk.image() == spec.qemu().disk_image()) known = disk.format();
+    if (auto chosen = choose_format(facts, spec, r.disk_image, known); !chosen) return chosen;
+    r.disk_format = facts.image_format;
+    if (r.kernel.empty() && spec.firmware() == pb::FIRMWARE_UNKNOWN &&
+        firmware_of(head_of_disk(r.disk_image, r.disk_format)) == pb::FIRMWARE_UEFI)
+      return needs_uefi();
+  }
+  if (!may_boot_from_disk)
+    if (auto found = plan_disks(plan, r, vm, context); !found) return found;
+  if (context.incoming == nullptr)
+    if (auto prepared = prepare_variables(vm, r); !prepared) return prepared;
+  if (auto added = plan_seed(r, vm, context); !added) return added;
+  r.screen = spec.screen() && r.kernel.empty();
+  if (auto added = add_tpm_and_windows(plan, r, vm, host); !added) return added;
+  if (!is_microvm(r)) r.free_ports = free_ports;
+  leave_room(r, choose_machine(vm, host.offer, r));
+  if (context.link_mtu != 0) plan_taps(plan, r, vm, context.link_mtu);
+  if (has_user_links(context)) plan_user_links(plan, r, vm, context.has_nat);
+  if (vm.has_test()) look_like_original(r, vm);
+  plan.network_space = context.network_space;
+  plan.node = context.copied.node;
+  if (auto same = take_incoming(r, context); !same) return same;
+  auto argv = qemu_argv(r);
+  if (!argv) return tl::unexpected(argv.error());
+  facts.opened = facts.opened || !r.disk_image.empty() || !r.disks.empty();
+  plan.argv = std::move(*argv);
+  note_machine(plan, r);
+  if (context.incoming != nullptr) note_run(plan, *context.incoming);
+  return {};
+}
+
+tl::expected<void, error> plan_process(launch_plan& plan, const pb::VmSpec& spec,
+                                       const launch_context& context) {
+  plan.argv.assign(spec.process().argv().begin(), spec.process().argv().end());
+  if (plan.argv.empty()) plan.argv = {"/bin/sh", "-c", default_command};
+  if (plan.argv.front().empty())
+    return tl::unexpected(make_error(errc::invalid_argument, "the command is empty"));
+  if (std::ranges::any_of(plan.argv, has_nul))
+    return tl::unexpected(make_error(
+        errc::invalid_argument,
+        "an argument of the command contains a NUL byte, which cannot be passed to a process"));
+  plan.env = {default_path, "LANG=C.UTF-8",
+              "HOME=" + absolute(context.directory + "/" + name_of::work),
+              "BLIXARD_VM=" + spec.name()};
+  for (const auto& variable : spec.process().env()) {
+    if (variable.key().empty() || variable.key().find('=') != std::string::npos ||
+        has_nul(variable.key()) || has_nul(variable.value()))
+      return tl::unexpected(make_error(errc::invalid_argument,
+                                       "environment variable '" + variable.key() +
+                                           "' has no name, a '=' in its name, or a NUL somewhere"));
+    const std::string prefix = variable.key() + "=";
+    std::erase_if(plan.env, [&](const auto& have) { return have.rfind(prefix, 0) == 0; });
+    plan.env.push_back(prefix + variable.value());
+  }
+  plan.vcpus = spec.vcpus();
+  plan.memory_bytes = spec.memory_bytes();
+  plan.vcpus_max = UINT32_MAX;  // they are limits, and can be any
+  return {};
+}
+
+}  // namespace
+
+std::vector<std::string> unstamped_of(const pb::Vm& vm, const std::vector<std::string>& folders) {
+  std::vector<std::string> out;
+  for (const auto& disk : vm.disks())
+    for (const auto& folder : folders)
+      if (is_unstamped(disk) && folder.ends_with("/" + uuid_text(disk.id()))) out.push_back(folder);
+  // Where nobody has said anything of any, a file may still say that it is a mixture.
+  if (out.size() == folders.size()) out.clear();
+  return out;
+}
+
+desired_state desired_of(const pb::Vm& vm) {
+  desired_state d;
+  d.state = want_of(vm.desired());
+  if (is_leaving(vm) && d.state != want::deleted) d.state = want::stopped;
+  d.generation = vm.generation();
+  d.restarts = vm.restarts();
+  d.force = vm.force_stop();
+  d.suspends = is_to_be_suspended(vm);
+  d.waits_for = vm.waits_for();
+  const auto& policy = vm.spec().restart();
+  if (policy.has_max_restarts()) d.policy.max_restarts = policy.max_restarts();
+  if (policy.backoff_seconds() != 0) d.policy.backoff_ms = policy.backoff_seconds() * 1000ULL;
+  if (policy.backoff_max_seconds() != 0)
+    d.policy.backoff_max_ms = policy.backoff_max_seconds() * 1000ULL;
+  d.policy.when = when_of(policy.when());
+  d.stop_timeout_ms = vm.spec().stop_timeout_seconds() * 1000ULL;
+  return d;
+}
+
+backend_kind backend_of(const pb::Vm& vm, const launch_context& context) {
+  const auto& spec = vm.spec();
+  if (spec.backend() == pb::BACKEND_QEMU) return backend_kind::qemu;
+  if (spec.backend() == pb::BACKEND_PROCESS) return backend_kind::process;
+  if (spec.process().argv_size() > 0 && !spec.has_qemu()) return backend_kind::process;
+  // Where there is nothing to boot, the plan says how to get it.
+  return offers(context.backends, backend_kind::qemu) ? backend_kind::qemu : backend_kind::process;
+}
+
+bool is_stand_in(const pb::Vm& vm, const launch_context& context) {
+  return vm.spec().backend() == pb::BACKEND_AUTO && vm.spec().process().argv_size() == 0 &&
+         backend_of(vm, context) == backend_kind::process;
+}
+
+words::reason why_stand_in() {
+  const auto& qemu = detect_qemu();
+  auto out = words::make_reason(words::reason::IS_PROCESS);
+  out.set_said(qemu.binary.empty() ? qemu.why : "this node does not offer QEMU");
+  return out;
+}
+
+std::string format_in(const launch_plan& plan, const std::string& image) {
+  const std::string file = "driver=file,node-name=disk0-file,filename=" + escape_option(image);
+  const std::string disk = ",node-name=disk0,file=disk0-file";
+  // The released programs have nothing behind it.
+  const auto is = [](const std::string& word, const std::string& what) {
+    return word == what || word.starts_with(what + ",discard=");
+  };
+  if (std::ranges::none_of(plan.argv, [&](const auto& word) { return is(word, file); })) return {};
+  for (const auto& word : plan.argv)
+    for (const char* format : {"raw", "qcow2"})
+      if (is(word, std::string{"driver="} + format + disk)) return format;
+  return {};
+}
+
+tl::expected<launch_plan, error> make_plan(const pb::Vm& wanted, const launch_context& context) {
+  const bool goes_on = context.incoming != nullptr && !context.fit;
+  const pb::Vm vm = goes_on ? as_it_runs_here(wanted) : as_it_starts(wanted);
+  launch_plan plan;
+  plan.vm = vm.id();
+  plan.generation = vm.generation();
+  plan.restarts = vm.restarts();
+  plan.set_index = plan.started_index = vm.set_index();
+  plan.placed = vm.placed_index();
+  plan.name = vm.spec().name();
+  plan.uuid = guest_uuid(vm.spec(), context.uuid);
+  plan.stop_timeout_ms = vm.spec().stop_timeout_seconds() * 1000ULL;
+  plan.lease = context.lease;
+  plan.open_files = context.open_files;
+  plan.backend = backend_of(vm, context);
+  if (!offers(context.backends, plan.backend)) {
+    const bool missing = plan.backend == backend_kind::qemu && detect_qemu().binary.empty();
+    return tl::unexpected(make_error(
+        errc::unsupported,
+        missing ? detect_qemu().why
+                : std::string{"this node does not offer the backend "} + to_string(plan.backend)));
+  }
+  auto planned = plan.backend == backend_kind::qemu ? plan_qemu(plan, vm, context)
+                                                    : plan_process(plan, vm.spec(), context);
+  if (!planned) return tl::unexpected(planned.error());
+  return plan;
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,364 @@
+#include "runtime/vm/host/snapshot.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+constexpr std::uint64_t look_every_ms = 100;   // at the copying
+constexpr std::uint64_t guest_every_ms = 5;    // at a guest that waits for us
+constexpr std::uint64_t settle_max_ms = 2000;  // longer than a guest that can be stopped takes
+constexpr std::uint64_t chunk = 1 << 20;
+constexpr const char* connect_device_to = "connect";
+constexpr const char* any_of_ours = "\"snapshot-";  // names of nodes
+
+std::string name(const char* what, std::size_t disk) {
+  return std::string{"snapshot-"} + what + "-" + std::to_string(disk);
+}
+
+std::string file_of(const std::string& prefix, std::size_t disk) {
+  return prefix + "-" + std::to_string(disk);
+}
+
+tl::expected<void, error> make_file(const std::string& path, std::uint64_t bytes) {
+  const unique_fd fd{::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+  if (fd && ::ftruncate(fd.get(), static_cast<off_t>(bytes)) == 0) return {};
+  return tl::unexpected(system_error("cannot make " + path));
+}
+
+/// Whether a file is written past the host's cache. What lies there is written when a guest syncs,
+/// which waits for it.
+bool can_be_direct(const std::string& path, std::uint64_t bytes) {
+  constexpr std::uint64_t largest_block = 4096;
+  return bytes % largest_block == 0 &&
+         unique_fd{::open(path.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC)};
+}
+
+/// Of a job in the answer to `query-jobs`.
+struct job_state {
+  bool concluded = true;
+  std::uint64_t done = 0;
+  std::uint64_t total = 0;
+  std::string failure;
+};
+
+job_state state_of(const json& all, const std::string& id) {
+  for (const auto& one : all)
+    if (one.value("id", "") == id)
+      return {one.value("status", "") == "concluded", one.value("current-progress", 0ULL),
+              one.value("total-progress", 0ULL), one.value("error", "")};
+  return {.failure = "it is gone"};
+}
+
+}  // namespace
+
+disk_snapshot::disk_snapshot(std::vector<place> places, guest g)
+    : places_(std::move(places)), guest_(std::move(g)) {}
+
+disk_snapshot::~disk_snapshot() {
+  failure_ = make_error(errc::unavailable, "the VM has left this node, or the node stops");
+  tell();
+}
+
+// ------------------------------------------------------------------ what QEMU is told
+
+disk_snapshot::steps disk_snapshot::taking_out() const {
+  steps out;
+  for (std::size_t i = 0; i < places_.size(); ++i) {
+    const auto remove = [&](const char* what) {
+      out.push_back({"blockdev-del", json{{"node-name", name(what, i)}}.dump(), {}});
+    };
+    const auto job = name("copy", i);
+    out.push_back({"block-job-cancel", json{{"device", job}, {"force", true}}.dump(), {}});
+    out.push_back({"job-dismiss", json{{"id", job}}.dump(), {}});
+    remove("view");
+    out.push_back({connect_device_to, std::to_string(i), places_[i].node});
+    remove("filter");
+    remove("saved");
+    remove("target");
+  }
+  return out;
+}
+
+disk_snapshot::steps disk_snapshot::filters() const {
+  steps out;
+  for (std::size_t i = 0; i < places_.size(); ++i) {
+    out.push_back({"blockdev-add",
+                   json{{"driver", "file"},
+                        {"node-name", name("saved", i)},
+                        {"filename", file_of(order_.saved, i)}}
+                       .dump(),
+                   {}});
+    out.push_back({"blockdev-add",
+                   json{{"driver", "copy-before-write"},
+                        {"node-name", name("filter", i)},
+                        {"file", places_[i].node},
+                        {"target", name("saved", i)},
+                        {"on-cbw-error", "break-snapshot"},
+                        {"cbw-timeout", give_up_s}}
+                       .dump(),
+                   {}});
+  }
+  return out;
+}
+
+/// One chunk at a time: a write of the guest waits behind one of them, not behind the 64 that QEMU
+/// has under way by itself.
+disk_snapshot::steps disk_snapshot::copies() const {
+  steps out;
+  for (std::size_t i = 0; i < places_.size(); ++i) {
+    out.push_back({"blockdev-add",
+                   json{{"driver", "snapshot-access"},
+                        {"node-name", name("view", i)},
+                        {"file", name("filter", i)}}
+                       .dump(),
+                   {}});
+    out.push_back(
+        {"blockdev-add",
+         json{{"driver", "file"},
+              {"node-name", name("target", i)},
+              {"filename", file_of(order_.target, i)},
+              {"cache",
+               {{"direct", can_be_direct(file_of(order_.target, i), facts_.disks[i].bytes)}}},
+              {"discard", "unmap"},
+              {"detect-zeroes", "unmap"}}
+             .dump(),
+         {}});
+    out.push_back({"blockdev-backup",
+                   json{{"job-id", name("copy", i)},
+                        {"device", name("view", i)},
+                        {"target", name("target", i)},
+                        {"sync", "full"},
+                        {"x-perf", {{"max-workers", 1}, {"max-chunk", chunk}}},
+                        {"auto-dismiss", false}}
+                       .dump(),
+                   {}});
+  }
+  return out;
+}
+
+/// QEMU 7.2 aborts, guest and all, when it is told to connect a device to what it is connected to.
+void disk_snapshot::connect_device(std::size_t disk, const std::string& to,
+                                   qmp_client::answer_handler done) {
+  json where{{"path", places_[disk].device}, {"property", "drive"}};
+  const auto asked = where.dump();
+  guest_.execute("qom-get", asked,
+                 [this, to, where = std::move(where), done](const auto& a) mutable {
+                   if (!a || json::parse(*a, nullptr, false) == to) return done(a);
+                   where["value"] = to;
+                   guest_.execute("qom-set", where.dump(), done);
+                 });
+}
+
+void disk_snapshot::run(steps all, std::size_t at, bool all_must_work,
+                        const std::function<void()>& then) {
+  if (at == all.size()) return then();
+  const step now = all[at];
+  const auto next = [this, all = std::move(all), at, all_must_work, then](const auto& a) mutable {
+    if (!a && all_must_work) return fail(a.error());
+    run(std::move(all), at + 1, all_must_work, then);
+  };
+  if (now.command == connect_device_to)
+    return connect_device(std::stoul(now.arguments), now.to, next);
+  guest_.execute(now.command, now.arguments, next);
+}
+
+// ------------------------------------------------------------------ from its beginning to its end
+
+void disk_snapshot::enter(stage s, std::uint64_t wait_ms) {
+  stage_ = s;
+  look_ms_ = guest_.now_ms() + wait_ms;
+}
+
+void disk_snapshot::start(snapshot_order order, snapshot_facts facts) {
+  order_ = std::move(order);
+  facts_ = std::move(facts);
+  enter(stage::steps, look_every_ms);
+  for (std::size_t i = 0; i < places_.size(); ++i) {
+    facts_.disks[i].file = file_of(order_.target, i);
+    for (const auto& prefix : {order_.saved, order_.target})
+      if (auto made = make_file(file_of(prefix, i), facts_.disks[i].bytes); !made) {
+        failure_ = made.error();
+        tell();
+        return enter(stage::ended, 0);
+      }
+  }
+  run(taking_out(), 0, false, [this] { run(filters(), 0, true, [this] { freeze(); }); });
+}
+
+void disk_snapshot::clear() {
+  enter(stage::steps, look_every_ms);
+  guest_.execute("query-named-block-nodes", R"({"flat":true})", [this](const auto& a) {
+    if (!a || a->find(any_of_ours) == std::string::npos) return enter(stage::ended, 0);
+    find_agent([this] { end(); });
+  });
+}
+
+/// Only an agent that listens is asked: the others would cost a deadline each time.
+void disk_snapshot::find_agent(const std::function<void()>& then) {
+  guest_.execute("query-chardev", {}, [this, then](const auto& a) {
+    if (a && agent_listens(*a)) agent_ = guest_.agent;
+    then();
+  });
+}
+
+void disk_snapshot::freeze() {
+  if (!guest_.stand_still) return settle();
+  find_agent([this] {
+    if (!agent_) return settle();
+    agent_->freeze(guest_.now_ms());
+    enter(stage::freezing, guest_every_ms);
+  });
+}
+
+void disk_snapshot::settle() {
+  if (!guest_.stand_still || facts_.disks.size() < 2) return take();
+  holds_ = true;
+  guest_.stand_still(true);
+  hold_until_ms_ = guest_.now_ms() + settle_max_ms;
+  enter(stage::settling, settle_ms);
+}
+
+void disk_snapshot::look_at_guest() {
+  enter(stage::settling, guest_every_ms);
+  guest_.execute("query-status", {}, [this](const auto& a) {
+    if (stage_ != stage::settling) return;
+    if (a && json_text(*a, "status") == "paused") return take();
+    if (a && guest_.now_ms() < hold_until_ms_) return;
+    fail(a ? make_error(errc::unavailable, "its guest could not be paused for the snapshot")
+           : a.error());
+  });
+}
+
+/// From here on the snapshot is what the disks were.
+void disk_snapshot::take() {
+  enter(stage::steps, look_every_ms);
+  steps all;
+  for (std::size_t i = 0; i < places_.size(); ++i)
+    all.push_back({connect_device_to, std::to_string(i), name("filter", i)});
+  run(std::move(all), 0, true, [this] {
+    if (auto copied = copy_small_disks(); !copied) return fail(copied.error());
+    let_go();
+    if (!guest_.save_memory) return copy();
+    guest_.save_memory([this](tl::expected<saved_memory, error> saved) {
+      if (!saved) return fail(saved.error());
+      facts_.memory = std::move(*saved);
+      copy();
+    });
+  });
+}
+
+void disk_snapshot::copy() {
+  run(copies(), 0, true, [this] { enter(stage::copying, 0); });
+}
+
+tl::expected<void, error> disk_snapshot::copy_small_disks() {
+  for (std::size_t i = places_.size(); i < facts_.disks.size(); ++i) {
+    auto& disk = facts_.disks[i];
+    auto bytes = read_file(disk.file, disk.bytes);
+    if (!bytes) return tl::unexpected(bytes.error());
+    bytes->resize(bytes->find_last_not_of('\0') + 1);  // the rest is a hole
+    disk.file = file_of(order_.target, i);
+    if (auto written = write_file(disk.file, *bytes, false); !written) return written;
+    if (::truncate(disk.file.c_str(), static_cast<off_t>(disk.bytes)) != 0)
+      return tl::unexpected(system_error("cannot size " + disk.file));
+  }
+  return {};
+}
+
+void disk_snapshot::let_go() {
+  if (std::exchange(holds_, false)) guest_.stand_still(false);
+  if (agent_ && !std::exchange(thawed_, true)) agent_->thaw(guest_.now_ms());
+}
+
+void disk_snapshot::tick(std::uint64_t now_ms) {
+  if (stage_ == stage::ended || now_ms < look_ms_) return;
+  look_ms_ = now_ms + look_every_ms;
+  switch (stage_) {
+    case stage::freezing:
+      look_ms_ = now_ms + guest_every_ms;
+      if (const auto frozen = agent_->is_frozen()) {
+        facts_.frozen = *frozen;
+        settle();
+      }
+      return;
+    case stage::settling:
+      return look_at_guest();
+    case stage::copying:
+      return look();
+    case stage::thawing:
+      if (!agent_->holds_guest()) enter(stage::ended, 0);
+      return;
+    case stage::steps:
+    case stage::ended:
+      return;
+  }
+}
+
+std::optional<std::uint64_t> disk_snapshot::deadline() const {
+  return stage_ == stage::ended ? std::nullopt : std::optional{look_ms_};
+}
+
+void disk_snapshot::look() {
+  guest_.execute("query-jobs", {}, [this](const auto& a) {
+    if (stage_ != stage::copying) return;
+    if (!a) return fail(a.error());
+    const json all = json::parse(*a, nullptr, false);
+    if (!all.is_array()) return;
+    job_state sum;
+    for (std::size_t i = 0; i < places_.size(); ++i) {
+      const auto one = state_of(all, name("copy", i));
+      if (!one.failure.empty())
+        return fail(make_error(errc::internal, "the snapshot was not copied: " + one.failure));
+      sum.concluded = sum.concluded && one.concluded;
+      sum.done += one.done;
+      sum.total += one.total;
+    }
+    if (order_.progress && !order_.progress(sum.done, sum.total))
+      return fail(make_error(errc::cancelled, "the snapshot was cancelled"));
+    if (sum.concluded) end();
+  });
+}
+
+void disk_snapshot::fail(error why) {
+  failure_ = std::move(why);
+  end();
+}
+
+void disk_snapshot::end() {
+  enter(stage::steps, look_every_ms);
+  let_go();
+  run(taking_out(), 0, false, [this] {
+    const bool thaws = agent_ && agent_->holds_guest();
+    enter(thaws ? stage::thawing : stage::ended, guest_every_ms);
+    tell();
+  });
+}
+
+/// What came of the order, if there was one.
+void disk_snapshot::tell() {
+  const auto done = std::exchange(order_.done, nullptr);
+  if (!done) return;
+  const bool failed = failure_.code != errc::ok;
+  for (std::size_t i = 0; i < facts_.disks.size(); ++i) {
+    ::unlink(file_of(order_.saved, i).c_str());
+    if (failed) ::unlink(file_of(order_.target, i).c_str());
+  }
+  if (failed && facts_.memory)
+    for (const auto& path : {facts_.memory->ram, facts_.memory->state}) ::unlink(path.c_str());
+  if (failed)
+    done(tl::unexpected(failure_));
+  else
+    done(std::move(facts_));
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,51 @@
+#include "runtime/vm/host/snapshot_readiness.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <vector>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/disks/replication/entries.hpp"
+#include "runtime/disks/replication/peer.hpp"
+
+namespace blixard::vm {
+
+tl::expected<void, error> check_kind_of_disks(const pb::Vm& vm) {
+  const auto& spec = vm.spec();
+  if (spec.disk_bytes() == 0)
+    return tl::unexpected(make_error(errc::invalid_state, "has no disk of its own"));
+  if (spec.backend() == pb::BACKEND_PROCESS || vm.backend() == pb::BACKEND_PROCESS)
+    return tl::unexpected(make_error(errc::invalid_state,
+                                     "is a process, and only a QEMU VM has snapshots and backups"));
+  if (!spec.qemu().disk_image().empty())
+    return tl::unexpected(make_error(
+        errc::unsupported, "boots from a --disk-image file, which a snapshot would not include",
+        "snapshots work for a VM that was created with --image: see `help image add`"));
+  return {};
+}
+
+tl::expected<void, error> check_stamps(const pb::Vm& vm, const vm_files& files,
+                                       const std::string& data_dir, node_id here) {
+  if (!is_copied(vm)) return {};
+  std::vector<std::string> folders;
+  for (std::size_t i = 0; i < files.disks.size(); ++i)
+    if (!is_unstamped(vm.disks(static_cast<int>(i))))
+      folders.push_back(data_dir + "/disks/" + files.disks[i]);
+  const auto says = disks::read_stamps(folders);
+  const auto no = [&](const std::string& why) {
+    return tl::unexpected(make_error(errc::invalid_state,
+                                     "has a disk on node " + to_string(here) + " that " + why,
+                                     "its next start looks for a better copy"));
+  };
+  if (says.is == copies::stamp::word::mixture)
+    return no("was only partly resynchronized and is inconsistent");
+  // Where there is no other copy at all, there is nothing better.
+  const auto all = copies::decision_of(vm, {}).copies;
+  const auto own = std::ranges::find(all, here, &copies::copy::node);
+  if (all.size() > 1 && own != all.end() && !copies::proves(says, *own))
+    return no("is older than expected: was it restored from a backup?");
+  return {};
+}
+
+}  // namespace blixard::vm

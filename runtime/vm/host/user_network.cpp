@@ -1,0 +1,49 @@
+#include "runtime/vm/host/user_network.hpp"
+
+#include <algorithm>
+
+#include "messages/domain/vm_health.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/ipv4.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+namespace {
+
+std::string subnet_options(ipv4 address) {
+  // In a network wider than /16, a VM can have the first or the last address of its /16.
+  const bool is_at_edge = (address & 0xffffU) == 0 || (address & 0xffffU) == 0xffffU;
+  const ipv4 host_bits = is_at_edge ? 0xffffffU : 0xffffU;
+  const ipv4 first = (address & ~host_bits) + 1;
+  const ipv4 last = (address | host_bits) - 1;
+  return ",net=" + to_text(first - 1) + (is_at_edge ? "/8" : "/16") +
+         ",host=" + to_text(address == first ? first + 1 : first) +
+         ",dns=" + to_text(address == last ? last - 1 : last) + ",dhcpstart=" + to_text(address);
+}
+
+}  // namespace
+
+std::string user_network_options(std::string_view address, std::string_view hostname,
+                                 bool has_nat) {
+  constexpr std::size_t hostname_max_bytes = 32;  // of QEMU's DHCP server
+  std::string out = has_nat ? "ipv6=off" : "ipv6=off,restrict=on";
+  if (hostname.size() <= hostname_max_bytes) out += ",hostname=" + escape_option(hostname);
+  if (const auto parsed = parse_ipv4(address)) out += subnet_options(*parsed);
+  return out;
+}
+
+std::vector<std::string> wanted_forwards(const pb::Vm& vm) {
+  std::vector<std::string> out;
+  const auto add = [&out](const auto& port, bool is_udp) {
+    auto text = text_of_forward(
+        {static_cast<std::uint16_t>(port.host()), static_cast<std::uint16_t>(port.guest())});
+    if (is_udp) text.replace(0, 3, "udp");
+    if (std::ranges::count(out, text) == 0) out.push_back(std::move(text));
+  };
+  for (const auto& port : vm.spec().ports()) add(port, false);
+  if (takes_clients(vm))
+    for (const auto& port : vm.spec().publish()) add(port, port.udp());
+  return out;
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,372 @@
+#include "runtime/vm/migration/memory_channel.hpp"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cerrno>
+#include <future>
+#include <string_view>
+#include <system_error>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "messages/frame.hpp"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/net/io/address.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/tls/tls_credentials.hpp"
+#include "runtime/net/tls/tls_stream.hpp"
+#include "runtime/net/transport/handshake.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using net::io_status;
+using outcome = tl::expected<void, error>;
+
+constexpr std::size_t block_bytes = 256 * limits::KiB;
+constexpr std::size_t text_head_bytes = 4;  // of a text: its length in three, and an errc
+constexpr std::uint32_t unacked_timeout_ms = 10'000;
+
+tl::unexpected<error> lost(std::string why) {
+  return tl::unexpected(make_error(errc::connection_lost, std::move(why)));
+}
+
+std::span<const std::byte> bytes_of(std::string_view text) {
+  return std::as_bytes(std::span{text});
+}
+
+/// One connection, for a thread that waits for it.
+class wire {
+ public:
+  /// `ends`: readable when everything is to end.
+  explicit wire(int ends) : ends_(ends), in_(block_bytes) {}
+
+  [[nodiscard]] outcome dial(const memory_channel::settings& as,
+                             const memory_channel::asking& what);
+  void take(std::unique_ptr<net::byte_stream> stream, bool is_tls) {
+    stream_ = std::move(stream);
+    is_tls_ = is_tls;
+    if (is_tls) scratch_.make();
+    stream_->move_to(scratch_);
+    allow(memory_channel::greeting_ms);
+  }
+  /// For all that is waited for from now on.
+  void allow(std::uint64_t ms) { until_ms_ = monotonic_ms() + ms; }
+  [[nodiscard]] outcome wait(short events, int other = -1, short other_events = 0) const;
+
+  [[nodiscard]] outcome say(const memory_answer& what);
+  [[nodiscard]] memory_answer hear();
+  /// Until either side ends.
+  void carry(const stream_taker& give);
+
+ private:
+  [[nodiscard]] outcome greet(const memory_channel::settings& as,
+                              const memory_channel::asking& what);
+  [[nodiscard]] outcome write(std::string_view bytes);
+  [[nodiscard]] tl::expected<std::string, error> read(std::size_t count);
+  [[nodiscard]] tl::expected<bool, error> put(std::string_view& bytes);
+  [[nodiscard]] tl::expected<std::string_view, error> get();
+  [[nodiscard]] tl::unexpected<error> broken(const net::io_result& by) const;
+  void pump(const unique_fd& qemu);
+
+  const int ends_;
+  net::tls_scratch scratch_;
+  std::shared_ptr<net::tls_outcome> tls_;  // of a dialler
+  std::unique_ptr<net::byte_stream> stream_;
+  bool is_tls_ = false;
+  bool is_held_ = false;     // TLS has bytes that the socket has not taken
+  bool needs_read_ = false;  // before it says anything
+  std::uint64_t until_ms_ = 0;
+  std::vector<char> in_;
+  std::string unread_;
+};
+
+outcome wire::wait(short events, int other, short other_events) const {
+  // What has hung up is ready for ever: only what is waited for is looked at.
+  std::array<pollfd, 3> fds{{{ends_, POLLIN, 0},
+                             {events == 0 ? -1 : stream_->fd(), events, 0},
+                             {other_events == 0 ? -1 : other, other_events, 0}}};
+  const auto left_ms = until_ms_ - std::min(until_ms_, monotonic_ms());
+  if (left_ms == 0 || ::poll(fds.data(), fds.size(), static_cast<int>(left_ms)) == 0)
+    return lost("it does not answer");
+  if (fds[0].revents != 0) return lost("the connection was ended");
+  return {};
+}
+
+tl::unexpected<error> wire::broken(const net::io_result& by) const {
+  if (tls_ && tls_->problem) return lost(tls_->problem->message);
+  return lost(by.status == io_status::failed ? system_text(by.error) : "the connection was cut");
+}
+
+/// As much as is taken now. True: that was something.
+tl::expected<bool, error> wire::put(std::string_view& bytes) {
+  if (bytes.empty() && !is_held_) return false;
+  const iovec region{const_cast<char*>(bytes.data()), bytes.size()};
+  const auto done = stream_->write({&region, bytes.empty() ? 0U : 1U});
+  needs_read_ = done.status == io_status::needs_read;
+  if (done.status != io_status::ok && done.status != io_status::would_block && !needs_read_)
+    return broken(done);
+  is_held_ = done.held > 0;
+  bytes.remove_prefix(done.bytes);
+  return done.bytes > 0;
+}
+
+/// What is there now; valid until the next call.
+tl::expected<std::string_view, error> wire::get() {
+  const iovec region{in_.data(), in_.size()};
+  const auto done = stream_->read({&region, 1});
+  if (done.status != io_status::ok && done.status != io_status::would_block &&
+      done.status != io_status::needs_read)
+    return broken(done);
+  is_held_ = is_held_ || done.held > 0;
+  return std::string_view{in_.data(), done.bytes};
+}
+
+outcome wire::write(std::string_view bytes) {
+  for (;;) {
+    if (const auto done = put(bytes); !done) return tl::unexpected(done.error());
+    if (bytes.empty() && !is_held_) return {};
+    if (auto ready = wait(needs_read_ && !is_held_ ? POLLIN : POLLOUT); !ready) return ready;
+    if (!needs_read_) continue;
+    const auto came = get();
+    if (!came) return tl::unexpected(came.error());
+    unread_ += *came;
+  }
+}
+
+tl::expected<std::string, error> wire::read(std::size_t count) {
+  while (unread_.size() < count) {
+    if (auto ready = write({}).and_then([this] { return wait(POLLIN); }); !ready)
+      return tl::unexpected(ready.error());
+    const auto came = get();
+    if (!came) return tl::unexpected(came.error());
+    unread_ += *came;
+  }
+  auto out = unread_.substr(0, count);
+  unread_.erase(0, count);
+  return out;
+}
+
+outcome wire::say(const memory_answer& what) {
+  const auto text = std::string_view{what ? *what : what.error().message}.substr(
+      0, memory_channel::text_max_bytes);
+  std::string bytes;
+  for (const unsigned shift : {0U, 8U, 16U}) bytes += static_cast<char>(text.size() >> shift);
+  bytes += static_cast<char>(what ? errc::ok : what.error().code);
+  return write(bytes.append(text));
+}
+
+memory_answer wire::hear() {
+  const auto head = read(text_head_bytes);
+  if (!head) return head;
+  const auto at = [&head](std::size_t i) -> std::size_t {
+    return static_cast<unsigned char>((*head)[i]);
+  };
+  const auto length = at(0) | at(1) << 8U | at(2) << 16U;
+  if (length > memory_channel::text_max_bytes || at(3) >= errc_count)
+    return lost("it does not speak Blixard's protocol");
+  auto text = read(length);
+  if (!text || static_cast<errc>(at(3)) == errc::ok) return text;
+  return tl::unexpected(make_error(static_cast<errc>(at(3)), std::move(*text)));
+}
+
+outcome wire::dial(const memory_channel::settings& as, const memory_channel::asking& what) {
+  const auto address = net::address::parse(what.address);
+  if (!address) return lost("its address is not known");
+  auto fd = net::start_connect(*address);
+  if (!fd) return lost(what.address + ": " + system_text(fd.error()));
+  net::tune_stream_socket(fd->get(), unacked_timeout_ms);
+  const int no_low_water = -1;  // nothing here overtakes anything
+  ::setsockopt(fd->get(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &no_low_water, sizeof no_low_water);
+  is_tls_ = as.tls != nullptr;
+  if (is_tls_) {
+    scratch_.make();
+    tls_ = std::make_shared<net::tls_outcome>();
+    const net::tls_stream_options options{.dials = true, .meant = what.to, .plain_answer = {}};
+    stream_ = std::make_unique<net::tls_stream>(
+        std::move(*fd), options, as.tls->context(monotonic_ns()).get(), scratch_, tls_);
+  } else {
+    stream_ = net::make_socket_stream(std::move(*fd));
+  }
+  allow(memory_channel::greeting_ms);
+  if (auto ready = wait(POLLOUT); !ready) return ready;
+  if (const int code = net::connect_result(stream_->fd()); code != 0)
+    return lost(what.address + ": " + system_text(code));
+  return greet(as, what);
+}
+
+outcome wire::greet(const memory_channel::settings& as, const memory_channel::asking& what) {
+  net::hello h;
+  h.role = net::peer_role::peer;
+  h.chan = net::channel::memory;
+  h.cluster = what.cluster;
+  h.node = as.self;
+  h.expected_node = what.to;
+  h.level = limits::level;
+  if (auto said = write(net::bytes_of_hello(h)); !said) return said;
+  const auto head = read(frame_header_bytes);
+  if (!head) return tl::unexpected(head.error());
+  const auto header = decode_header(bytes_of(*head));
+  if (!header || header->kind != frame_kind::hello || header->length > net::hello_max_bytes)
+    return lost("it does not speak Blixard's protocol");
+  const auto body = read(header->length);
+  if (!body) return tl::unexpected(body.error());
+  const auto theirs = net::decode_hello(bytes_of(*body));
+  if (!theirs) return lost("it does not speak Blixard's protocol");
+  auto wrong = net::judge_listener(*theirs, {as.self, what.cluster, 0}, what.to);
+  if (!wrong && tls_) wrong = net::judge_certificate(*theirs, *tls_->other);
+  return wrong ? lost(wrong->message) : outcome{};
+}
+
+void wire::carry(const stream_taker& give) {
+  if (!is_tls_) return give(duplicate(stream_->fd()));
+  std::array<int, 2> pair{};
+  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair.data()) != 0) return give({});
+  const unique_fd ours{pair[0]};
+  const int room = 4 * block_bytes;
+  for (const int end : pair) ::setsockopt(end, SOL_SOCKET, SO_SNDBUF, &room, sizeof room);
+  give(unique_fd{pair[1]});
+  pump(ours);
+}
+
+/// What one side has said before its end reaches the other one: that may be its last word.
+void wire::pump(const unique_fd& qemu) {
+  std::vector<char> block(block_bytes);
+  std::string_view out;  // from QEMU
+  std::string_view in;   // for it
+  for (allow(memory_channel::silence_ms);;) {
+    if (out.empty() && !is_held_) {
+      const ssize_t n = ::recv(qemu.get(), block.data(), block.size(), MSG_DONTWAIT);
+      if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) return;
+      if (n > 0) out = {block.data(), static_cast<std::size_t>(n)};
+    }
+    const auto has_put = put(out);
+    if (!has_put) return;
+    if (in.empty()) {
+      const auto came = get();
+      if (!came) return;
+      in = *came;
+    }
+    const ssize_t given =
+        in.empty() ? 0 : ::send(qemu.get(), in.data(), in.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (given < 0 && errno != EAGAIN && errno != EINTR) return;
+    if (given > 0) in.remove_prefix(static_cast<std::size_t>(given));
+    if (*has_put || given > 0) allow(memory_channel::silence_ms);
+    const bool has_out = !out.empty() || is_held_;
+    if (!wait(static_cast<short>((has_out ? POLLOUT : 0) | (in.empty() ? POLLIN : 0)), qemu.get(),
+              static_cast<short>((has_out ? 0 : POLLIN) | (in.empty() ? 0 : POLLOUT))))
+      return;
+  }
+}
+
+}  // namespace
+
+struct memory_channel::call {
+  node_id peer;
+  unique_fd ends{::eventfd(0, EFD_CLOEXEC)};
+  std::atomic<bool> is_over{false};  // written by its thread, last; read by who joins it
+  std::thread thread;
+
+  void end() const { (void)::eventfd_write(ends.get(), 1); }
+};
+
+bool memory_channel::start(node_id peer, std::function<void(call&)> work) {
+  const std::scoped_lock hold{mutex_};
+  std::erase_if(calls_, [](const auto& one) {
+    if (!one->is_over) return false;
+    one->thread.join();
+    return true;
+  });
+  auto fresh = std::make_shared<call>();
+  if (stopping_ || calls_.size() >= connections_max || !fresh->ends) return false;
+  fresh->peer = peer;
+  try {
+    fresh->thread = std::thread{[&own = *fresh, run = std::move(work)] {
+      ::prctl(PR_SET_NAME, "blixard-memory");
+      run(own);
+      own.is_over = true;
+    }};
+  } catch (const std::system_error&) {
+    return false;
+  }
+  calls_.push_back(std::move(fresh));
+  return true;
+}
+
+void memory_channel::ask(asking what, std::function<void(memory_answer, unique_fd)> done) {
+  const auto to = what.to;
+  if (!start(to, [this, asked = std::move(what), done](call& own) { dial(own, asked, done); }))
+    done(lost("this node moves too many VMs at once"), {});
+}
+
+void memory_channel::dial(call& own, const asking& what,
+                          const std::function<void(memory_answer, unique_fd)>& done) {
+  wire way{own.ends.get()};
+  const auto asked = way.dial(settings_, what).and_then([&] { return way.say(what.text); });
+  if (!asked) return done(tl::unexpected(asked.error()), {});
+  way.allow(silence_ms);
+  auto said = way.hear();
+  if (!said || !what.streams) return done(std::move(said), {});
+  way.carry([&](unique_fd qemu) {
+    if (!qemu) said = lost(system_error("no descriptor for the memory").message);
+    done(std::move(said), std::move(qemu));
+  });
+}
+
+void memory_channel::serve(node_id from, std::unique_ptr<net::byte_stream> stream) {
+  auto held = std::make_shared<std::unique_ptr<net::byte_stream>>(std::move(stream));
+  (void)start(from, [this, held](call& own) { answer(own, std::move(*held)); });
+}
+
+void memory_channel::answer(call& own, std::unique_ptr<net::byte_stream> stream) {
+  wire way{own.ends.get()};
+  way.take(std::move(stream), settings_.tls != nullptr);
+  auto text = way.hear();
+  if (!text) return;
+  struct reply {
+    unique_fd is_there{::eventfd(0, EFD_CLOEXEC)};
+    std::promise<std::pair<memory_answer, stream_taker>> what;
+  };
+  const auto slot = std::make_shared<reply>();
+  auto answered = slot->what.get_future();
+  settings_.on_question({own.peer, std::move(*text), [slot](memory_answer a, stream_taker taker) {
+                           slot->what.set_value({std::move(a), std::move(taker)});
+                           (void)::eventfd_write(slot->is_there.get(), 1);
+                         }});
+  way.allow(silence_ms);
+  while (answered.wait_for(std::chrono::seconds{0}) != std::future_status::ready)
+    if (!way.wait(0, slot->is_there.get(), POLLIN)) return;
+  const auto [said, taker] = answered.get();
+  const auto sent = way.say(said);
+  if (said && taker) sent ? way.carry(taker) : taker({});
+}
+
+void memory_channel::end_those_of(node_id peer) {
+  const std::scoped_lock hold{mutex_};
+  for (const auto& one : calls_)
+    if (one->peer == peer) one->end();
+}
+
+void memory_channel::stop() {
+  std::list<std::shared_ptr<call>> all;
+  {
+    const std::scoped_lock hold{mutex_};
+    stopping_ = true;
+    all.swap(calls_);
+  }
+  for (const auto& one : all) one->end();
+  for (const auto& one : all) one->thread.join();
+}
+
+}  // namespace blixard::vm

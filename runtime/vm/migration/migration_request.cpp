@@ -1,0 +1,37 @@
+#include "runtime/vm/migration/migration_request.hpp"
+
+#include <sstream>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::vm {
+
+std::string encode(const move_question& q) {
+  return std::string{q.what == move_question::kind::offer ? "offer " : "digest "} +
+         std::to_string(q.vm) + " " + std::to_string(q.generation) + " " + q.shape;
+}
+
+tl::expected<move_question, error> decode_question(std::string_view text) {
+  std::istringstream in{std::string{text}};
+  std::string word;
+  move_question q;
+  if (!(in >> word >> q.vm >> q.generation) || (word != "offer" && word != "digest"))
+    return tl::unexpected(make_error(errc::invalid_argument, "that is no question about a move"));
+  q.what = word == "offer" ? move_question::kind::offer : move_question::kind::digest;
+  std::getline(in >> std::ws, q.shape);
+  return q;
+}
+
+tl::expected<void, error> may_ask(node_id from, const move_question& q, const pb::Vm* expected) {
+  const auto no = [](errc code, const char* why) { return tl::unexpected(make_error(code, why)); };
+  if (expected == nullptr || expected->generation() < q.generation)
+    return no(errc::unavailable, "it has not heard of this move");
+  if (expected->node() != from.value())
+    return no(errc::permission_denied, "another node runs the VM");
+  if (expected->generation() > q.generation) return no(errc::conflict, "that try is over");
+  if (!moves_live(*expected)) return no(errc::unavailable, "its copy of the disk is not in sync");
+  return {};
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,255 @@
+#include "runtime/vm/migration/migration_target_hook.hpp"
+
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <utility>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/vm/hooks/devices_hook.hpp"
+#include "runtime/vm/host/last_run.hpp"
+
+namespace blixard::vm {
+
+// ------------------------------------------------------------------ before the memory
+
+void vm_arrival::take(const move_question& question, answerer answer) {
+  const auto no = [&answer](errc code, const std::string& why) {
+    answer(tl::unexpected(make_error(code, why)), {});
+  };
+  if (question.what == move_question::kind::digest) {
+    if (!vm_.is_arriving || vm_.plan.arrives_as != question.generation)
+      return no(errc::not_found, "it has no such memory");
+    if (digest_) digest_(tl::unexpected(make_error(errc::cancelled, "it was asked again")), {});
+    digest_ = std::move(answer);
+    return guard_.say("digest");
+  }
+  if (vm_.is_arriving) {  // for a stream that has not come, or has broken
+    if (vm_.state.memory.is == memory_state::step::none) give_up("it was offered again");
+    return no(errc::unavailable, "the QEMU of an earlier try has not ended");
+  }
+  if (const auto* medium = missing_medium(vm_))
+    return no(errc::overloaded, "it has not got image " + medium->image() + " yet");
+  if (const auto started = start(question); !started) {
+    is_over_ = true;
+    return no(started.error().code, started.error().message);
+  }
+  vm_.is_arriving = true;
+  offer_ = std::move(answer);
+  until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
+  if (vm_.wanted->desired() == pb::DESIRED_PAUSED) guard_.say("stop");
+  guard_.tell_decision();
+}
+
+tl::expected<void, error> vm_arrival::start(const move_question& offer) {
+  if (!vm_.environment.lease_is_valid())
+    return tl::unexpected(make_error(errc::unavailable, "it has no lease"));
+  auto shape = decode_shape(offer.shape);
+  if (!shape) return tl::unexpected(shape.error());
+  auto& store = vm_.environment.store();
+  auto lock = store.open_directory(vm_.files);
+  if (!lock) return tl::unexpected(lock.error());
+  // Disks that are to grow do so at the next start, as where the guest comes from.
+  auto as_they_are = vm_.files;
+  for (auto& disk : as_they_are.attached) disk.bytes = 0;
+  auto facts = store.facts_of(vm_.files);
+  auto with = vm_.context();
+  with.facts = &facts;
+  with.incoming = &*shape;
+  with.scratch_disk = [&](std::uint64_t) { return store.open_disk(as_they_are, 0); };
+  with.attached_disks = [&] { return store.open_attached(as_they_are); };
+  auto plan = make_plan(*vm_.wanted, with);
+  if (!plan) return tl::unexpected(plan.error());
+  if (!plan->incoming || (!plan->disks.empty() && plan->copied.folders.empty()))
+    return tl::unexpected(make_error(errc::conflict, "it would not run the VM in the same way"));
+  vm_.facts = std::move(facts);
+  vm_.plan = std::move(*plan);
+  vm_.plan.arrives_as = offer.generation;
+  vm_.state = {};
+  shape_ = std::make_shared<const machine_shape>(std::move(*shape));
+  for (auto* part : vm_.parts) part->starts();
+  if (auto kept = store.keep(vm_.files, vm_.facts); !kept) return kept;
+  for (const char* old :
+       {name_of::state, name_of::qmp, name_of::agent, name_of::screen, name_of::errors})
+    ::unlink(vm_.path(old).c_str());
+  return guard_.start(std::move(*lock), {});
+}
+
+void vm_arrival::check_processor() {
+  describe_machine(qemu_.executor(), vm_.plan, vm_.state,
+                   [this, wanted = std::weak_ptr{shape_}](const auto& has) {
+                     const auto shape = wanted.lock();
+                     if (!shape || !offer_) return;
+                     // A QEMU that has refused its command line says why at its end.
+                     if (!has && has.error().code == errc::connection_lost) return;
+                     const auto same =
+                         has ? check_same_processor(*shape, *has) : tl::unexpected(has.error());
+                     same ? accept() : give_up(same.error().message);
+                   });
+}
+
+void vm_arrival::accept() {
+  until_ms_.reset();
+  const auto take_stream = [this](const unique_fd& stream) {
+    if (!stream || !guard_.say("arrive", std::array{stream.get()}))
+      give_up("the connection for its memory was lost");
+  };
+  std::exchange(offer_, {})(std::string{}, [&loop = vm_.environment, id = vm_.id, take_stream,
+                                            alive = std::weak_ptr{shape_}](unique_fd stream) {
+    loop.later(id, [alive, take_stream, held = std::make_shared<unique_fd>(std::move(stream))] {
+      if (!alive.expired()) take_stream(*held);
+    });
+  });
+}
+
+// ------------------------------------------------------------------ until it goes on
+
+void vm_arrival::follow(bool is_ours) {
+  const auto& vm = *vm_.wanted;
+  const bool was_ours = std::exchange(is_ours_, is_ours);
+  if (!vm_.is_arriving) return;
+  if (!is_ours) {
+    if (!offer_ && !is_ending_) until_ms_.reset();
+    if (vm.generation() != vm_.plan.arrives_as) give_up("that try is over");
+  } else if (vm.desired() == pb::DESIRED_DELETED ||
+             (vm.desired() == pb::DESIRED_STOPPED && vm.force_stop())) {
+    give_up("it is to end");
+  } else if (!was_ours && !is_ending_) {
+    until_ms_ = vm_.now_ms + vm_.environment.options().start_deadline_ms;
+  }
+  // Before its guard hears of it: the next supervisor has to know that the guest may run.
+  if (is_ours && vm.arrival().generation() == vm_.plan.arrives_as &&
+      vm_.plan.generation == vm_.plan.arrives_as) {
+    vm_.plan.placed = vm.placed_index();
+    vm_.plan.generation = vm.generation();
+    vm_.keep_plan();
+  }
+  guard_.tell_decision();
+}
+
+void vm_arrival::doubt() {
+  is_ours_ = false;
+  until_ms_ = soonest({until_ms_, vm_.now_ms + doubt_ms});
+}
+
+void vm_arrival::give_up(const std::string& why) {
+  if (!vm_.is_arriving) return;
+  if (!std::exchange(is_ending_, true)) vm_.log("info", "its memory does not go on here: " + why);
+  refuse(why);
+  until_ms_ = vm_.now_ms + vm_.environment.options().kill_retry_ms;
+  guard_.kill();
+}
+
+void vm_arrival::refuse(const std::string& why) {
+  for (auto* open : {&offer_, &digest_})
+    if (*open) std::exchange(*open, {})(tl::unexpected(make_error(errc::conflict, why)), {});
+}
+
+void vm_arrival::on_time() {
+  if (until_ms_ && *until_ms_ <= vm_.now_ms) give_up("it has waited too long");
+}
+
+void vm_arrival::heard(const guard_state& /*before*/) {
+  // Before QEMU's line takes it for a guest that runs, though it may be paused.
+  if (vm_.is_arriving && is_ours_ && !is_ending_ && vm_.state.still_ms) go_on();
+}
+
+void vm_arrival::settle() {
+  if (!vm_.is_arriving) return;
+  heard(vm_.state);  // what an earlier supervisor has not heard any more
+  if (offer_ && qemu_.is_ready() && !std::exchange(is_checking_, true)) check_processor();
+  const auto& memory = vm_.state.memory;
+  if (digest_ && !memory.digest.empty()) std::exchange(digest_, {})(memory.digest, {});
+  if (digest_ && !memory.reason.empty()) give_up(memory.reason);
+}
+
+void vm_arrival::go_on() {
+  vm_.is_arriving = false;
+  until_ms_.reset();
+  shape_.reset();
+  vm_.plan.arrives_as = 0;
+  vm_.keep_plan();
+  vm_.environment.log(
+      "info", vm_.label() + ": has come with its memory, process " + std::to_string(vm_.state.pid));
+  const auto wish = desired_of(*vm_.wanted);
+  const auto is = wish.state == want::paused ? condition::paused : condition::running;
+  vm_.life.adopt({is, vm_.plan.restarts, 0}, vm_.now_ms);
+  vm_.life.desire(wish, vm_.now_ms);
+}
+
+void vm_arrival::ended() {
+  if (!std::exchange(vm_.is_arriving, false)) return;
+  const auto end = how_it_ended(vm_.directory, backend_kind::qemu);
+  const auto why = end.reason + (end.tail.empty() ? "" : ": " + end.tail);
+  if (!is_ending_) vm_.log("warn", "its memory does not go on here: " + why);
+  refuse(why);
+  is_over_ = true;
+  until_ms_.reset();
+  shape_.reset();
+  vm_.state.still_ms.reset();
+  if (is_ours_) vm_.life.desire(desired_of(*vm_.wanted), vm_.now_ms);
+}
+
+void vm_arrival::describe(pb::VmReport_One& report) const {
+  if (vm_.state.still_ms) report.mutable_move()->set_still_ms(*vm_.state.still_ms);
+}
+
+// ------------------------------------------------------------------ afterwards
+
+void move_aftermath::heard(const guard_state& before) {
+  if (!vm_.state.wants_locks) claim_ms_ = 0;
+  // A copy gets the time with its identity.
+  if (vm_.plan.warm.is_held && !(vm_.wanted && vm_.wanted->warm().itself())) return;
+  has_stood_ = has_stood_ || before.memory.is == memory_state::step::whole ||
+               before.memory.is == memory_state::step::flowing;
+}
+
+void move_aftermath::settle() {
+  if (vm_.state.wants_locks && guard_.is_there() && !is_claiming_ && vm_.now_ms >= claim_ms_) {
+    is_claiming_ = true;
+    std::vector<std::string> disks;
+    disks.reserve(vm_.plan.copied.folders.size());
+    for (const auto& folder : vm_.plan.copied.folders)
+      disks.push_back(folder.substr(folder.rfind('/') + 1));
+    vm_.environment.claim_disks(vm_.id, std::move(disks));
+  }
+  if (!has_stood_ || vm_.state.halted || !agent_.guest_runs() || !qemu_.is_ready()) return;
+  has_stood_ = false;
+  qemu_.announce();
+  set_clock();
+}
+
+void move_aftermath::claimed(const claimed_disks& locks) {
+  is_claiming_ = false;
+  claim_ms_ = vm_.now_ms + claim_again_ms;
+  if (!locks) return vm_.log("warn", locks.error().message);
+  std::vector<int> files;
+  files.reserve(locks->size());
+  for (const auto& lock : *locks) files.push_back(lock.get());
+  // They are on their way until the guard says that it wants none.
+  if (guard_.say("locks", files)) claim_ms_ = UINT64_MAX;
+}
+
+void move_aftermath::ended() {
+  has_stood_ = false;
+  claim_ms_ = 0;
+}
+
+std::optional<std::uint64_t> move_aftermath::deadline() const {
+  const bool waits = vm_.state.wants_locks && claim_ms_ > vm_.now_ms && claim_ms_ != UINT64_MAX;
+  return waits ? std::optional{claim_ms_} : std::nullopt;
+}
+
+/// A guest's clock loses what it has stood still. One without an agent has to find that out itself.
+void move_aftermath::set_clock() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  const auto ns = std::chrono::duration_cast<std::chrono::nanoseconds>(now).count();
+  agent_.ask({.command = "guest-set-time",
+              .arguments = R"({"time": )" + std::to_string(ns) + "}",
+              .within_ms = 1000},
+             [](const agent_answer&) {});
+}
+
+}  // namespace blixard::vm

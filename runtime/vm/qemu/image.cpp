@@ -1,0 +1,195 @@
+#include "runtime/vm/qemu/image.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <filesystem>
+#include <string_view>
+
+#include "messages/unique_fd.hpp"
+#include "runtime/base/os/system.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using namespace std::string_view_literals;
+
+constexpr std::size_t head_bytes = 40 * 1024;  // an ISO 9660 file system says so at 32 KiB
+constexpr std::size_t chain_max = 16;
+constexpr std::size_t name_max_bytes = 1023;  // of a backing file, as qcow2 has it
+
+/// A format by the bytes at one place, and how to make an image of it; %F is the file, %N its name
+/// with another suffix. Of what is packed the program that unpacks it, which wants a suffix.
+struct signature {
+  std::size_t at;
+  std::string_view bytes;
+  const char* what;
+  const char* remedy;
+  std::string_view suffix = {};
+};
+constexpr const char* convert = "qemu-img convert -O qcow2 %F %N converts it to an image";
+constexpr std::array signatures{
+    signature{0, "KDMV"sv, "a VMware disk (vmdk)", convert},
+    signature{0, "COWD"sv, "a VMware disk (vmdk)", convert},
+    signature{0, "# Disk DescriptorFile"sv, "the description of a VMware disk (vmdk)", convert},
+    signature{0x40, "\x7f\x10\xda\xbe"sv, "a VirtualBox disk (vdi)", convert},
+    signature{0, "vhdxfile"sv, "a Hyper-V disk (vhdx)", convert},
+    signature{0, "conectix"sv, "a Virtual PC disk (vhd)", convert},
+    signature{0, "QED\0"sv, "a QED disk", convert},
+    signature{0, "WithoutFreeSpace"sv, "a Parallels disk", convert},
+    signature{0, "WithouFreSpacExt"sv, "a Parallels disk", convert},
+    signature{0, "\x1f\x8b"sv, "compressed with gzip", "gzip -dk", ".gz"},
+    signature{0,
+              "\xfd"
+              "7zXZ\0"sv,
+              "compressed with xz", "xz -dk", ".xz"},
+    signature{0, "\x28\xb5\x2f\xfd"sv, "compressed with zstd", "zstd -d", ".zst"},
+    signature{0, "BZh"sv, "compressed with bzip2", "bzip2 -dk", ".bz2"},
+    signature{0, "\x04\x22\x4d\x18"sv, "compressed with lz4", "lz4 -dm", ".lz4"},
+    signature{0, "PK\x03\x04"sv, "a zip archive", "unzip %F unpacks it"},
+    signature{0, "7z\xbc\xaf\x27\x1c"sv, "a 7-Zip archive", "7z x %F unpacks it"},
+    signature{257, "ustar"sv, "a tar archive (an OVA is one)",
+              "tar -xf %F unpacks it, and qemu-img convert turns its contents into an image"},
+};
+
+/// As a shell takes it for one word.
+std::string shell_word(std::string_view text) {
+  std::string out = "'";
+  for (const char c : text) out += c == '\'' ? std::string{"'\\''"} : std::string{c};
+  return out + "'";
+}
+
+/// Never the file itself.
+std::string converted(const std::string& path) {
+  const std::filesystem::path file{path};
+  const auto stem = (file.parent_path() / file.stem()).string();
+  return stem + (file.extension() == ".qcow2" ? "-converted.qcow2" : ".qcow2");
+}
+
+tl::unexpected<error> not_an_image(const std::string& path, const std::string& what,
+                                   std::string remedy) {
+  for (const auto& [mark, text] :
+       {std::pair{"%F", shell_word(path)}, std::pair{"%N", shell_word(converted(path))}})
+    if (const auto at = remedy.find(mark); at != std::string::npos) remedy.replace(at, 2, text);
+  return tl::unexpected(
+      make_error(errc::unsupported, "disk image " + path + " is " + what, std::move(remedy)));
+}
+
+tl::unexpected<error> packed(const std::string& path, const signature& s) {
+  const std::string program{s.remedy};
+  if (path.ends_with(s.suffix)) return not_an_image(path, s.what, program + " %F unpacks it");
+  const auto name = program.substr(0, program.find(' '));
+  return not_an_image(path, s.what, name + " -dc %F >" + shell_word(path + ".img") + " unpacks it");
+}
+
+std::uint64_t header_number(std::string_view bytes, std::size_t at, std::size_t size) {
+  std::uint64_t value = 0;
+  for (std::size_t i = 0; i < size && at + i < bytes.size(); ++i)
+    value = value << 8U | static_cast<unsigned char>(bytes[at + i]);
+  return value;
+}
+
+bool has(std::string_view head, std::size_t at, std::string_view bytes) {
+  return head.size() >= at + bytes.size() && head.substr(at, bytes.size()) == bytes;
+}
+
+bool is_qcow2(std::string_view head) {
+  return has(head, 0, "QFI\xfb") && header_number(head, 4, 4) >= 2;
+}
+
+/// The last 512 bytes: a fixed disk of Virtual PC is raw but for these.
+std::string tail_of(const std::string& path, off_t size) {
+  std::string tail(512, '\0');
+  const unique_fd fd{::open(path.c_str(), O_RDONLY | O_CLOEXEC)};
+  const auto at = std::max<off_t>(0, size - 512);
+  const ssize_t n = fd ? ::pread(fd.get(), tail.data(), tail.size(), at) : 0;
+  tail.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+  return tail;
+}
+
+/// The files that a qcow2 header names: backing file and external data file.
+tl::expected<std::vector<std::string>, error> named_files(const std::string& path,
+                                                          std::string_view head) {
+  std::vector<std::string> names;
+  const auto name_at = header_number(head, 8, 8);
+  const auto name_bytes = header_number(head, 16, 4);
+  if (name_at != 0 && name_bytes != 0) {
+    if (name_at + name_bytes > head.size() || name_bytes > name_max_bytes)
+      return tl::unexpected(
+          make_error(errc::unsupported, "disk image " + path + " has a damaged header"));
+    names.emplace_back(head.substr(name_at, name_bytes));
+  }
+  constexpr std::uint64_t external_data_bit = 4;
+  constexpr std::uint64_t data_name = 0x44415441;  // "DATA"
+  if (header_number(head, 4, 4) < 3 || (header_number(head, 72, 8) & external_data_bit) == 0)
+    return names;
+  std::string data;  // QEMU would ask its command line for it where the header has no name
+  for (std::size_t at = header_number(head, 100, 4); at + 8 <= head.size();) {
+    const auto kind = header_number(head, at, 4);
+    const auto size = header_number(head, at + 4, 4);
+    if (kind == 0 || size > head.size() - at - 8) break;
+    if (kind == data_name) data = head.substr(at + 8, size);
+    at += 8 + (size + 7) / 8 * 8;
+  }
+  names.push_back(data);
+  return names;
+}
+
+/// As QEMU finds it: a relative name counts from the folder of the image.
+std::string resolve(const std::string& image, const std::string& name) {
+  return (std::filesystem::path(image).parent_path() / name).lexically_normal().string();
+}
+
+}  // namespace
+
+tl::expected<std::string, error> find_image_format(const std::string& path) {
+  struct stat info {};
+  if (::stat(path.c_str(), &info) != 0) return tl::unexpected(system_error("disk image " + path));
+  if (info.st_size == 0)
+    return not_an_image(path, "empty", "truncate -s 10G %F turns it into an empty disk of 10 GiB");
+  const auto head = read_file(path, head_bytes);
+  if (!head) return tl::unexpected(head.error());
+  if (is_qcow2(*head)) return "qcow2";
+  if (has(*head, 0, "QFI\xfb")) return not_an_image(path, "an old QEMU disk (qcow)", convert);
+  for (const auto& s : signatures)
+    if (has(*head, s.at, s.bytes))
+      return s.suffix.empty() ? not_an_image(path, s.what, s.remedy) : packed(path, s);
+  const auto tail = tail_of(path, info.st_size);
+  if (has(tail, 0, "conectix")) return not_an_image(path, "a Virtual PC disk (vhd)", convert);
+  if (has(tail, 0, "koly")) return not_an_image(path, "a macOS disk (dmg)", convert);
+  // Images of both kinds, for CDs and for sticks, have a boot sector, too: these are fine.
+  if (has(*head, 32769, "CD001") && !has(*head, 510, "\x55\xaa"))
+    return not_an_image(path, "a CD that does not boot as a disk",
+                        "make an image of it, and give that with --cdrom: see `help image add`");
+  return "raw";
+}
+
+tl::expected<void, error> check_named_files(const std::string& path,
+                                            const std::vector<std::string>& allowed) {
+  std::string image = path;
+  for (std::size_t depth = 0; depth < chain_max; ++depth) {
+    const auto head = read_file(image, head_bytes);
+    if (!head) return tl::unexpected(head.error());
+    if (!is_qcow2(*head)) return {};
+    const auto names = named_files(image, *head);
+    if (!names) return tl::unexpected(names.error());
+    if (names->empty()) return {};
+    for (const auto& name : *names)
+      if (std::ranges::find(allowed, resolve(image, name)) == allowed.end())
+        return tl::unexpected(
+            make_error(errc::permission_denied,
+                       "disk image " + image + " makes QEMU open another file, '" + name +
+                           "', which is not named for this VM",
+                       "qemu-img convert -O qcow2 " + shell_word(path) + " " +
+                           shell_word(path + ".whole") + " merges both into one file"));
+    image = resolve(image, names->front());
+  }
+  return tl::unexpected(
+      make_error(errc::unsupported, "disk image " + path + " has too many backing files"));
+}
+
+}  // namespace blixard::vm

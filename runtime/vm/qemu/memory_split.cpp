@@ -1,0 +1,230 @@
+#include "runtime/vm/qemu/memory_split.hpp"
+
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstddef>
+#include <cstring>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "messages/limits.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::vm {
+namespace {
+
+// QEMU's migration/savevm.h and migration/ram.c have these.
+namespace section {
+constexpr std::uint64_t start = 1, part = 2, end = 3, machine = 7, command = 8, footer = 0x7e;
+}
+namespace flag {
+constexpr std::uint64_t zeroes = 2, blocks = 4, page = 8, end = 0x10, same_block = 0x20;
+}
+constexpr std::uint64_t stream_magic = 0x5145564d'00000003;
+constexpr std::size_t page_bytes = 4096;
+constexpr std::size_t stretch_bytes = limits::MiB;  // read or written at a time
+constexpr std::size_t devices_max_bytes = 256 * limits::MiB;
+
+std::uint64_t big_endian(std::string_view bytes) {
+  std::uint64_t out = 0;
+  for (const char c : bytes) out = out << 8U | static_cast<unsigned char>(c);
+  return out;
+}
+
+/// The end of the devices, and a text that says how long it is.
+bool ends_as_stream(std::string_view tail) {
+  constexpr std::string_view mark{"\0\6", 2};
+  for (auto at = tail.rfind(mark); at != std::string_view::npos; at = tail.rfind(mark, at - 1)) {
+    const auto behind = tail.substr(at + mark.size());
+    if (behind.size() > 4 && big_endian(behind.substr(0, 4)) == behind.size() - 4) return true;
+    if (at == 0) break;
+  }
+  return false;
+}
+
+/// After the first failure nothing is read or written any more.
+class splitter {
+ public:
+  splitter(int from, int ram, int rest, std::uint64_t reserve_bytes)
+      : from_(from), ram_(ram), rest_(rest), reserve_bytes_(reserve_bytes) {}
+
+  tl::expected<void, error> run() {
+    if (number(8) != stream_magic) unknown("beginning");
+    while (!failure_ && take_section()) {
+    }
+    write_pages();
+    take_devices();
+    if (failure_) return tl::unexpected(*failure_);
+    return {};
+  }
+
+ private:
+  void fail(error why) {
+    if (!failure_) failure_ = std::move(why);
+  }
+  void cut_short() { fail(make_error(errc::internal, "QEMU has not sent all of it")); }
+  void unknown(const std::string& what) {
+    fail(make_error(errc::unsupported, "this QEMU sends it in an unknown format (" + what + ")"));
+  }
+
+  /// False: nothing more comes.
+  bool read_more() {
+    if (failure_) return false;
+    std::memmove(input_.data(), input_.data() + at_, end_ - at_);
+    end_ -= std::exchange(at_, 0);
+    ssize_t n = 0;
+    do n = ::read(from_, input_.data() + end_, input_.size() - end_);
+    while (n < 0 && errno == EINTR);
+    if (n < 0) fail(system_error("cannot read it from QEMU"));
+    if (n > 0) end_ += static_cast<std::size_t>(n);
+    return n > 0;
+  }
+  /// Valid until the next one. They belong to the rest, unless that is cut back.
+  std::string_view bytes(std::size_t size) {
+    while (end_ - at_ < size)
+      if (!read_more()) {
+        cut_short();
+        return {};
+      }
+    const std::string_view out{input_.data() + std::exchange(at_, at_ + size), size};
+    kept_ += out;
+    return out;
+  }
+  std::uint64_t number(std::size_t size) { return big_endian(bytes(size)); }
+  std::string name() { return std::string{bytes(number(1))}; }
+
+  void write(int to, std::string_view text, std::uint64_t place) {
+    struct statvfs space {};
+    if (::fstatvfs(to, &space) == 0 && space.f_bavail * space.f_frsize < reserve_bytes_)
+      fail(make_error(errc::disk_full, "its node has no room for it: " +
+                                           format_size(reserve_bytes_) + " have to stay free"));
+    for (std::size_t done = 0; !failure_ && done < text.size();) {
+      const ssize_t n =
+          ::pwrite(to, text.data() + done, text.size() - done, static_cast<off_t>(place + done));
+      if (n > 0) done += static_cast<std::size_t>(n);
+      if (n < 0 && errno != EINTR) fail(system_error("cannot write it"));
+    }
+  }
+  void write_rest() {
+    write(rest_, kept_, rest_bytes_);
+    rest_bytes_ += kept_.size();
+    kept_.clear();
+  }
+  void write_pages() {
+    if (!pages_.empty()) write(ram_, pages_, pages_at_);
+    pages_.clear();
+  }
+
+  /// False: it was the last one with pages.
+  bool take_section() {
+    const auto kind = number(1);
+    if (kind == section::machine) {
+      bytes(number(4));
+    } else if (kind == section::command) {
+      number(2);
+      bytes(number(2));
+    } else if (kind == section::start || kind == section::part || kind == section::end) {
+      const auto id = number(4);
+      if (kind == section::start && name() != "ram") unknown("something else than RAM");
+      if (kind == section::start) number(8);  // instance and version
+      while (!failure_ && take_record()) {
+      }
+      if (number(1) != section::footer || number(4) != id) unknown("end of a section");
+    } else {
+      unknown("section " + std::to_string(kind));
+    }
+    return kind != section::end;
+  }
+
+  /// False: the section has ended.
+  bool take_record() {
+    if (kept_.size() >= stretch_bytes) write_rest();
+    const auto begin = kept_.size();
+    const auto head = number(8);
+    const auto place = head / page_bytes * page_bytes;
+    const auto what = head % page_bytes & ~flag::same_block;
+    if (what == flag::end) return false;
+    if (what == flag::blocks) {
+      take_blocks(place);
+    } else if (what == flag::page || what == flag::zeroes) {
+      if ((head & flag::same_block) == 0) is_in_ram_ = is_ram(name());
+      const auto content = bytes(what == flag::page ? page_bytes : 1);
+      if (is_in_ram_ && !failure_) {
+        place_page(place, content);
+        kept_.resize(begin);
+      }
+    } else {
+      unknown("page of kind " + std::to_string(what));
+    }
+    return true;
+  }
+
+  static bool is_ram(const std::string& block) { return block == q35_ram || block == microvm_ram; }
+
+  void take_blocks(std::uint64_t total) {
+    for (std::uint64_t sum = 0; !failure_ && sum < total;) {
+      const bool is_it = is_ram(name());
+      const auto size = number(8);
+      sum += size;
+      if (!is_it || failure_) continue;
+      if (::ftruncate(ram_, static_cast<off_t>(size)) != 0)
+        return fail(system_error("cannot write it"));
+      is_written_.resize(size / page_bytes);
+    }
+    if (is_written_.empty()) unknown("no RAM");
+  }
+
+  /// `content`: all of it, or the one byte that it is full of. A page may come again.
+  void place_page(std::uint64_t place, std::string_view content) {
+    const auto page = place / page_bytes;
+    if (page >= is_written_.size()) return unknown("page outside the RAM");
+    if (content.size() == 1 && content[0] == '\0' && !is_written_[page]) return;
+    is_written_[page] = true;
+    if (place != pages_at_ + pages_.size() || pages_.size() >= stretch_bytes) write_pages();
+    if (pages_.empty()) pages_at_ = place;
+    if (content.size() == 1)
+      pages_.append(page_bytes, content[0]);
+    else
+      pages_ += content;
+  }
+
+  void take_devices() {
+    write_rest();
+    do bytes(end_ - at_);
+    while (kept_.size() < devices_max_bytes && read_more());
+    if (!ends_as_stream(kept_)) cut_short();
+    write_rest();
+  }
+
+  const int from_;
+  const int ram_;
+  const int rest_;
+  const std::uint64_t reserve_bytes_;
+  std::optional<error> failure_;
+
+  std::vector<char> input_ = std::vector<char>(stretch_bytes);
+  std::size_t at_ = 0;  // of what is not taken yet
+  std::size_t end_ = 0;
+  bool is_in_ram_ = false;
+
+  std::string kept_;  // of the rest, behind rest_bytes_
+  std::uint64_t rest_bytes_ = 0;
+  std::string pages_;  // that follow each other, from pages_at_ on
+  std::uint64_t pages_at_ = 0;
+  std::vector<bool> is_written_;  // by page
+};
+
+}  // namespace
+
+tl::expected<void, error> split_memory(int from, int ram, int rest, std::uint64_t reserve_bytes) {
+  return splitter{from, ram, rest, reserve_bytes}.run();
+}
+
+}  // namespace blixard::vm

@@ -1,0 +1,397 @@
+#include "runtime/vm/qemu/qemu.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <set>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/limits.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/qemu_names.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/vm/qemu/memory_split.hpp"
+#include "runtime/vm/qemu/ovmf.hpp"
+#include "runtime/vm/qemu/screen_devices.hpp"
+#include "runtime/vm/qemu/tpm.hpp"
+#include "runtime/vm/qemu/windows.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr std::uint64_t memory_min_bytes = 16 * limits::MiB;
+constexpr int memory_slots = 16;  // as often it can grow while it runs
+
+using arguments = std::vector<std::string>;
+
+error invalid(const std::string& what) { return make_error(errc::invalid_argument, what); }
+
+bool has_control_characters(std::string_view text) {
+  return std::any_of(text.begin(), text.end(),
+                     [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; });
+}
+
+tl::expected<void, error> check(const qemu_request& r) {
+  for (const auto* text :
+       {&r.binary, &r.name, &r.uuid, &r.kernel, &r.initrd, &r.append, &r.disk_image, &r.disk_format,
+        &r.seed, &r.uefi_code, &r.machine, &r.cpu})
+    if (has_control_characters(*text))
+      return tl::unexpected(invalid("control characters in a QEMU argument"));
+  for (const auto& disk : r.disks)
+    if (has_control_characters(disk.path) || has_control_characters(disk.name))
+      return tl::unexpected(invalid("control characters in a QEMU argument"));
+  if (r.kernel.empty() && r.disk_image.empty() &&
+      !(r.boots_from_disk && (!r.disks.empty() || !r.devices.drives.empty())))
+    return tl::unexpected(invalid("neither a kernel nor a disk image to boot"));
+  if (r.accelerator != "kvm" && r.accelerator != "tcg")
+    return tl::unexpected(invalid("unknown accelerator '" + r.accelerator + "'"));
+  if (r.disk_format != "raw" && r.disk_format != "qcow2")
+    return tl::unexpected(invalid("unknown disk format '" + r.disk_format + "'"));
+  if (r.vcpus == 0 || r.vcpus > vcpus_max)
+    return tl::unexpected(invalid("1 to 255 vcpus, not " + std::to_string(r.vcpus)));
+  if (r.memory_bytes < memory_min_bytes)
+    return tl::unexpected(invalid("a QEMU VM needs at least 16M of memory"));
+  std::set<std::uint16_t> seen;
+  for (const auto& port : r.ports)
+    if (port.host == 0 || port.guest == 0 || !seen.insert(port.host).second)
+      return tl::unexpected(invalid("port forwards need two ports each and no host port twice"));
+  return {};
+}
+
+/// What a guest gives back (TRIM) is free on the host.
+constexpr const char* frees = ",discard=unmap";
+/// QEMU's quorum passes on no TRIM: there a guest hears that the disk cannot do it, and what it
+/// overwrites with zeroes is free instead.
+constexpr const char* frees_zeroes = ",discard=unmap,detect-zeroes=unmap";
+constexpr const char* cannot_trim = ",discard=off";
+
+void add_device(arguments& argv, const std::string& node, const std::string& name, bool microvm,
+                const std::string& port = {}, const char* more = "") {
+  std::string device = std::string{microvm ? "virtio-blk-device" : "virtio-blk-pci"} +
+                       ",drive=" + node + ",id=disk-" + node;
+  if (!port.empty()) device += ",bus=" + port;
+  if (!name.empty()) device += ",serial=" + escape_option(serial_of_disk(name));
+  device += more;
+  argv.insert(argv.end(), {"-device", std::move(device)});
+}
+
+/// At places of their own, so that no other device changes its. No I/O space: there is little.
+void add_root_ports(arguments& argv, std::size_t count) {
+  constexpr std::size_t first_slot = 0x10;
+  constexpr std::size_t functions = 8;
+  for (std::size_t i = 0; i < count; ++i) {
+    std::string port = "pcie-root-port,id=" + name_of_port(i) +
+                       ",bus=pcie.0,io-reserve=0,chassis=" + std::to_string(i + 1) +
+                       ",addr=" + std::to_string((first_slot + i / functions) / 16) +
+                       std::to_string((first_slot + i / functions) % 16) + "." +
+                       std::to_string(i % functions);
+    if (i % functions == 0) port += ",multifunction=on";
+    argv.insert(argv.end(), {"-device", std::move(port)});
+  }
+}
+
+void add_disk(arguments& argv, const std::string& node, const std::string& path,
+              const std::string& format) {
+  argv.insert(
+      argv.end(),
+      {"-blockdev",
+       "driver=file,node-name=" + node + "-file,filename=" + escape_option(path) + frees,
+       "-blockdev", "driver=" + format + ",node-name=" + node + ",file=" + node + "-file" + frees});
+}
+
+/// A write is done when both have it; what is read comes from here, while that works.
+/// Of a guest that comes, the file was written on this host: what is cached of it stays.
+void add_copied_disk(arguments& argv, const std::string& node, const std::string& path, int socket,
+                     bool incoming) {
+  const std::string file = node + "-file";
+  const std::string copies = node + "-copies";
+  argv.insert(argv.end(),
+              {"-blockdev",
+               "driver=file,node-name=" + file + ",filename=" + escape_option(path) + frees_zeroes +
+                   (incoming ? ",drop-cache=off" : ""),
+               "-blockdev",
+               "driver=nbd,node-name=" + copies +
+                   ",server.type=fd,server.str=" + std::to_string(socket) + frees_zeroes,
+               "-blockdev",
+               "driver=quorum,node-name=" + node + ",vote-threshold=2,read-pattern=fifo," +
+                   "children.0=" + file + ",children.1=" + copies});
+}
+
+/// Behind the VM's own disk, which keeps its name in the guest. Disks that were attached come
+/// behind it, whether they are there at the start or not.
+void add_seed(arguments& argv, const qemu_request& r, bool microvm) {
+  argv.insert(argv.end(),
+              {"-blockdev",
+               "driver=file,node-name=seed-file,read-only=on,filename=" + escape_option(r.seed),
+               "-blockdev", "driver=raw,node-name=seed,read-only=on,file=seed-file"});
+  if (r.windows.is)
+    argv.insert(argv.end(), {"-device", windows_seed_device()});
+  else
+    add_device(argv, "seed", {}, microvm);
+}
+
+void add_disks(arguments& argv, const qemu_request& r, bool microvm) {
+  if (!r.disk_image.empty()) {
+    add_disk(argv, "disk0", r.disk_image, r.disk_format);
+    add_device(argv, "disk0", {}, microvm);
+  }
+  const auto attached =
+      static_cast<std::size_t>(std::ranges::count_if(r.disks, [](const qemu_disk& disk) {
+        return !disk.name.empty() && disk.name != firmware_disk_name;
+      }));
+  if (!microvm)
+    add_root_ports(argv, r.disk_ports.empty() ? attached + r.free_ports : r.disk_ports.size());
+  int socket = guard_monitor_fd;
+  std::size_t port = 0;
+  for (const auto& disk : r.disks) {
+    const bool comes_and_goes = !disk.name.empty();
+    const bool is_firmware_disk = disk.name == firmware_disk_name;
+    const std::string node = is_firmware_disk ? firmware_node
+                             : comes_and_goes ? node_of_disk(disk.id)
+                                              : "scratch";
+    if (r.copied)
+      add_copied_disk(argv, node, disk.path, ++socket, r.incoming);
+    else
+      add_disk(argv, node, disk.path, "raw");
+    if (is_firmware_disk) continue;
+    if (r.windows.is && disk.name.empty()) {
+      argv.insert(argv.end(), {"-device", windows_disk_device(r, node)});
+      continue;
+    }
+    if (comes_and_goes && !r.disk_ports.empty())
+      port =
+          static_cast<std::size_t>(std::ranges::find(r.disk_ports, disk.id) - r.disk_ports.begin());
+    add_device(argv, node, disk.name, microvm,
+               comes_and_goes && !microvm ? name_of_port(port++) : std::string{},
+               r.copied ? cannot_trim : "");
+  }
+  if (!r.seed.empty()) add_seed(argv, r, microvm);
+  if (r.copied || r.incoming) argv.emplace_back("-S");
+}
+
+/// What `-device` takes for its card number `i`.
+std::string card_of(const qemu_request& r, std::size_t i, bool microvm) {
+  if (r.windows.is) return windows_link_device(r, i);
+  return microvm ? "virtio-net-device" : "virtio-net-pci";
+}
+
+void add_network(arguments& argv, const qemu_request& r, bool microvm) {
+  // Restricted: the guest reaches neither the host's own services nor the outside.
+  std::string network = "user,id=net0,restrict=on";
+  for (const auto& port : r.ports) network += ",hostfwd=" + text_of_forward(port);
+  argv.insert(argv.end(),
+              {"-netdev", network, "-device",
+               card_of(r, r.links.size() + r.loose_cards.size(), microvm) + ",netdev=net0"});
+}
+
+void add_links(arguments& argv, const qemu_request& r, bool microvm) {
+  for (std::size_t number = 0; number < r.links.size(); ++number) {
+    const auto& link = r.links[number];
+    const auto id = "net" + std::to_string(number);
+    const auto card = card_of(r, number, microvm);
+    const bool tells_mtu = link.mtu != 0 && !r.windows.e1000e;  // which hears it by DHCP
+    const auto fd = first_tap_fd + static_cast<int>(number);
+    const auto backend = r.user_links.empty() ? "tap,id=" + id + ",fd=" + std::to_string(fd)
+                                              : "user,id=" + id + "," + r.user_links.at(number);
+    argv.insert(argv.end(), {"-netdev", backend, "-device",
+                             card + ",netdev=" + id + ",mac=" + link.address +
+                                 (tells_mtu ? ",host_mtu=" + std::to_string(link.mtu) : "")});
+  }
+}
+
+/// The guest finds card, address and link, and nobody there.
+void add_loose_cards(arguments& argv, const qemu_request& r, bool microvm) {
+  auto number = r.links.size();
+  for (const auto& address : r.loose_cards)
+    argv.insert(argv.end(), {"-device", card_of(r, number++, microvm) + ",mac=" + address});
+}
+
+/// For a guest that has one. Behind disks and links, so that no other device changes its place.
+void add_agent(arguments& argv, bool microvm) {
+  argv.insert(argv.end(),
+              {"-chardev", std::string{"socket,id=agent,server=on,wait=off,path="} + name_of::agent,
+               "-device", microvm ? "virtio-serial-device" : "virtio-serial-pci", "-device",
+               "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"});
+}
+
+/// By which a guest says how much memory it uses. It is never inflated. Behind all other devices,
+/// and only where a microvm has a place left for it.
+void add_balloon(arguments& argv, bool microvm) {
+  constexpr std::ptrdiff_t microvm_places = 24;
+  const auto takes_one = [](const std::string& word) { return word.starts_with("virtio-"); };
+  if (microvm && std::ranges::count_if(argv, takes_one) >= microvm_places) return;
+  argv.insert(argv.end(),
+              {"-device", std::string{microvm ? "virtio-balloon-device" : "virtio-balloon-pci"} +
+                              ",id=" + balloon_id});
+}
+
+std::string cpu_of(const qemu_request& r) {
+  if (!r.cpu.empty()) return r.cpu;
+  return r.accelerator == "kvm" ? "host" : "max";
+}
+
+/// By the names that resize() gives: the memory finds its place by them.
+void add_plugged(arguments& argv, const qemu_request& r) {
+  using std::to_string;
+  const auto cpu = cpu_of(r);
+  for (const auto& p : r.more_processors)
+    argv.insert(argv.end(), {"-device", cpu.substr(0, cpu.find(',')) + "-x86_64-cpu,id=cpu" +
+                                            to_string(p.number) + ",socket-id=" +
+                                            to_string(p.socket) + ",core-id=" + to_string(p.core) +
+                                            ",thread-id=" + to_string(p.thread)});
+  for (const auto& m : r.more_memory) {
+    const auto memory = "memory" + to_string(m.number);
+    argv.insert(
+        argv.end(),
+        {"-object", "memory-backend-ram,id=" + memory + ",size=" + to_string(m.bytes), "-device",
+         "pc-dimm,id=dimm" + to_string(m.number) + ",memdev=" + memory +
+             ",slot=" + to_string(m.slot) + ",addr=" + to_string(m.address)});
+  }
+}
+
+/// By the descriptor: QEMU would make a file that has lost its name anew, and empty.
+void add_mapped_ram(arguments& argv, std::uint64_t mebibytes, bool microvm) {
+  const std::string id = microvm ? microvm_ram : q35_ram;
+  argv.insert(argv.end(), {"-object",
+                           "memory-backend-file,id=" + id + ",size=" + std::to_string(mebibytes) +
+                               "M,share=off,mem-path=/proc/self/fd/" + std::to_string(ram_fd),
+                           "-machine", "memory-backend=" + id});
+}
+
+void add_kernel(arguments& argv, const qemu_request& r) {
+  argv.insert(argv.end(), {"-kernel", r.kernel});
+  if (!r.initrd.empty()) argv.insert(argv.end(), {"-initrd", r.initrd});
+  // Linux panics at boot when its check of the timer interrupt is slower than expected, as it can
+  // be on a busy host; under KVM it skips the check by itself. What the user adds comes last, so
+  // that it wins.
+  std::string append = "panic=1 no_timer_check";
+  if (r.append.find("console=") == std::string::npos) append = "console=ttyS0 " + append;
+  if (!r.append.empty()) append += " " + r.append;
+  // A guest that panics or reboots ends, and the restart policy decides.
+  argv.insert(argv.end(), {"-append", append, "-no-reboot"});
+}
+
+}  // namespace
+
+bool is_microvm(const qemu_request& r) noexcept {
+  if (r.tpm || r.windows.is) return false;
+  return r.accelerator == "kvm" && r.uefi_code.empty() && !r.kernel.empty() &&
+         !r.devices.need_q35();
+}
+
+std::uint64_t memory_within(unsigned address_bits) noexcept {
+  // Beside memory lie there: 2 GiB below 4 GiB, one for each slot, and 32 GiB for devices. Some
+  // processors keep what is behind 1,012 GiB, and QEMU leaves a gap there.
+  constexpr std::uint64_t taken = (2 + memory_slots + 32 + 2) * limits::GiB;
+  constexpr std::uint64_t gap = 1012 * limits::GiB;
+  constexpr unsigned bits_to_gap = 40;
+  const auto all = std::uint64_t{1} << std::min(address_bits, 62U);
+  const auto usable = address_bits <= bits_to_gap ? std::min(all, gap) : all / 2;
+  return usable - std::min(usable, taken);
+}
+
+std::string text_of_forward(const qemu_port& port) {
+  return "tcp:127.0.0.1:" + std::to_string(port.host) + "-:" + std::to_string(port.guest);
+}
+qemu_port forward_in(std::string_view text) {
+  const auto number_behind = [text](std::string_view mark) {
+    std::uint16_t out = 0;
+    const auto digits = text.substr(std::min(text.find(mark) + mark.size(), text.size()));
+    std::from_chars(digits.data(), digits.data() + digits.size(), out);
+    return out;
+  };
+  return {number_behind("1:"), number_behind("-:")};
+}
+
+std::string escape_option(std::string_view value) {
+  std::string result;
+  for (const char c : value) result.append(c == ',' ? 2 : 1, c);
+  return result;
+}
+
+tl::expected<std::vector<std::string>, error> qemu_argv(const qemu_request& r) {
+  if (auto ok = check(r); !ok) return tl::unexpected(ok.error());
+  const bool microvm = is_microvm(r);
+  const std::uint64_t mebibytes = (r.memory_bytes + limits::MiB - 1) / limits::MiB;
+  arguments argv{r.binary,
+                 "-name",
+                 "guest=" + escape_option(r.name),
+                 "-uuid",
+                 r.uuid,
+                 "-machine",
+                 microvm             ? microvm_machine
+                 : r.machine.empty() ? "q35"
+                                     : r.machine,
+                 "-accel",
+                 r.accelerator,
+                 "-cpu",
+                 cpu_of(r) + hyper_v_options(r),
+                 "-smp",
+                 std::to_string(r.vcpus) +
+                     (r.vcpus_max > r.vcpus ? ",maxcpus=" + std::to_string(r.vcpus_max) : ""),
+                 "-m",
+                 "size=" + std::to_string(mebibytes) + "M" +
+                     (r.memory_max_bytes > r.memory_bytes
+                          ? ",slots=" + std::to_string(memory_slots) +
+                                ",maxmem=" + std::to_string(r.memory_max_bytes / limits::MiB) + "M"
+                          : ""),
+                 "-nodefaults",
+                 "-no-user-config",
+                 "-display",
+                 "none",
+                 "-chardev",
+                 "stdio,id=console,signal=off",
+                 "-serial",
+                 "chardev:console",
+                 "-chardev",
+                 std::string{"socket,id=qmp,server=on,wait=off,path="} + name_of::qmp,
+                 "-mon",
+                 "chardev=qmp,mode=control",
+                 "-chardev",
+                 "socket,id=guard,fd=" + std::to_string(guard_monitor_fd),
+                 "-mon",
+                 "chardev=guard,mode=control",
+                 "-sandbox",
+                 "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"};
+  if (!r.kernel.empty()) add_kernel(argv, r);
+  add_disks(argv, r, microvm);
+  add_uefi(argv, r);
+  if (r.user_network || !r.ports.empty()) add_network(argv, r, microvm);
+  add_links(argv, r, microvm);
+  add_loose_cards(argv, r, microvm);
+  add_agent(argv, microvm);
+  add_balloon(argv, microvm);
+  add_devices(argv, r.devices);
+  // By which Linux says that it has panicked: QEMU ends then, and the restart policy decides. On
+  // the ISA bus, where it takes no other device's place.
+  if (!microvm) argv.insert(argv.end(), {"-device", "pvpanic"});
+  if (r.screen && !microvm) add_screen(argv);
+  add_tpm(argv, r);
+  add_windows(argv, r);
+  add_plugged(argv, r);
+  if (r.maps_ram) add_mapped_ram(argv, mebibytes, microvm);
+  if (r.incoming) argv.insert(argv.end(), {"-incoming", "defer"});
+  return argv;
+}
+
+tl::expected<void, error> check_qemu_files(const qemu_request& r) {
+  const std::pair<const char*, const std::string*> files[] = {
+      {"kernel", &r.kernel}, {"initrd", &r.initrd}, {"disk image", &r.disk_image}};
+  for (const auto& [what, path] : files) {
+    if (path->empty()) continue;
+    struct stat info {};
+    if (::stat(path->c_str(), &info) != 0)
+      return tl::unexpected(system_error(std::string{what} + " " + *path));
+    if (!S_ISREG(info.st_mode))
+      return tl::unexpected(invalid(std::string{what} + " " + *path + " is not a regular file"));
+    if (::access(path->c_str(), R_OK) != 0)
+      return tl::unexpected(system_error(std::string{what} + " " + *path));
+  }
+  return {};
+}
+
+}  // namespace blixard::vm

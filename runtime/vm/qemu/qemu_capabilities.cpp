@@ -1,0 +1,160 @@
+#include "runtime/vm/qemu/qemu_capabilities.hpp"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+#include <functional>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
+#include <sstream>
+#include <utility>
+
+#include "messages/machines.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/process.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+namespace {
+
+/// The best first. Each is named with its version: without one a name means another model on a
+/// microvm than on a q35. Versions without TSX, which microcode takes away, and with the controls
+/// against Spectre come first. An AMD host has some of Intel's, too; the reverse never holds.
+constexpr auto cpu_ladder = std::to_array<std::string_view>({"EPYC-Turin-v1",
+                                                             "EPYC-Genoa-v1",
+                                                             "EPYC-Milan-v2",
+                                                             "EPYC-Milan-v1",
+                                                             "EPYC-Rome-v4",
+                                                             "EPYC-Rome-v2",
+                                                             "EPYC-v3",
+                                                             "EPYC-v2",
+                                                             "EPYC-v1",
+                                                             "GraniteRapids-v1",
+                                                             "SapphireRapids-v2",
+                                                             "Icelake-Server-v6",
+                                                             "Icelake-Server-v3",
+                                                             "Cascadelake-Server-v5",
+                                                             "Cascadelake-Server-v3",
+                                                             "Skylake-Server-v5",
+                                                             "Skylake-Server-v3",
+                                                             "Skylake-Client-v4",
+                                                             "Skylake-Client-v3",
+                                                             "Broadwell-v4",
+                                                             "Haswell-v4",
+                                                             "Haswell-v2",
+                                                             "IvyBridge-v2",
+                                                             "SandyBridge-v2",
+                                                             "SandyBridge-v1",
+                                                             "Westmere-v2",
+                                                             "Westmere-v1",
+                                                             "Nehalem-v1"});
+
+constexpr std::string_view q35_prefix = "pc-q35-";
+constexpr std::size_t types_max = 24;  // eight years of QEMU
+constexpr std::string_view bits_option = ",phys-bits=";
+/// The models that QEMU emulates whole are older than RDRAND: a guest would wait for entropy. And
+/// they are Intel's: a guest would guard against Meltdown, which no emulation has, and its system
+/// calls would take five times as long. So they say of themselves what QEMU's `max` does.
+constexpr std::string_view when_emulated =
+    ",rdrand=on,vendor=AuthenticAMD,family=15,model=107,stepping=1";
+
+/// Of "pc-q35-7.2". Nothing: it is another machine, or a distribution's own version.
+std::optional<std::pair<unsigned, unsigned>> q35_version(std::string_view name) {
+  if (!name.starts_with(q35_prefix)) return std::nullopt;
+  const char* const end = name.data() + name.size();
+  std::pair<unsigned, unsigned> out;
+  const auto major = std::from_chars(name.data() + q35_prefix.size(), end, out.first);
+  if (major.ec != std::errc{} || major.ptr == end || *major.ptr != '.') return std::nullopt;
+  const auto minor = std::from_chars(major.ptr + 1, end, out.second);
+  if (minor.ec != std::errc{} || minor.ptr != end) return std::nullopt;
+  return out;
+}
+
+bool is_offered(const std::vector<std::string>& names, const std::string& name) {
+  return std::ranges::find(names, name) != names.end();
+}
+
+/// Empty: there is no such option.
+std::string_view value_of_option(const std::vector<std::string>& argv, std::string_view option) {
+  const auto it = std::ranges::find(argv, option);
+  return argv.end() - it < 2 ? std::string_view{} : it[1];
+}
+
+}  // namespace
+
+qemu_offer offer_in(std::string_view answers) {
+  std::set<std::string, std::less<>> whole;
+  std::map<std::pair<unsigned, unsigned>, std::string, std::greater<>> types;
+  std::istringstream lines{std::string{answers}};
+  for (std::string line; std::getline(lines, line);) {
+    const auto answer = nlohmann::json::parse(line, nullptr, false);
+    if (!answer.contains("return") || !answer["return"].is_array()) continue;
+    for (const auto& item : answer["return"]) {
+      if (!item.contains("name") || !item["name"].is_string()) continue;
+      const auto name = item["name"].get<std::string>();
+      if (item.contains("unavailable-features") && item["unavailable-features"].empty())
+        whole.insert(name);
+      if (const auto version = q35_version(name)) types.emplace(*version, name);
+    }
+  }
+  qemu_offer out;
+  for (const auto model : cpu_ladder)
+    if (whole.contains(model)) out.cpus.emplace_back(model);
+  for (const auto& each : types)
+    if (out.types.size() < types_max) out.types.push_back(each.second);
+  return out;
+}
+
+qemu_offer ask_for_offer(const std::string& binary, const std::string& accelerator) {
+  std::string questions;
+  for (const char* what : {"qmp_capabilities", "query-cpu-definitions", "query-machines", "quit"})
+    questions += nlohmann::json{{"execute", what}}.dump() + "\n";
+  return offer_in(run_program({binary, "-M", "none", "-accel", accelerator, "-nodefaults",
+                               "-no-user-config", "-display", "none", "-qmp", "stdio"},
+                              {.input = questions, .limit = std::chrono::seconds{30}})
+                      .output);
+}
+
+std::string vendor_in(std::string_view cpuinfo) {
+  const auto at = cpuinfo.find("vendor_id");
+  if (at == std::string_view::npos) return {};
+  std::istringstream words{std::string{cpuinfo.substr(at, cpuinfo.find('\n', at) - at)}};
+  std::string key;
+  std::string colon;
+  std::string vendor;
+  words >> key >> colon >> vendor;
+  return vendor;
+}
+
+unsigned choose_machine(const pb::Vm& vm, const qemu_offer& offer, qemu_request& r) {
+  const auto& machine = vm.machine();
+  if (!is_microvm(r) && is_offered(offer.types, machine.type())) r.machine = machine.type();
+  const bool is_named = !machine.cpu().empty() && machine.cpu() == vm.spec().cpu();
+  if (!is_named && !is_offered(offer.cpus, machine.cpu())) return offer.address_bits;
+  const auto bits = std::min(machine.address_bits(), offer.address_bits);
+  // Without `enforce` QEMU leaves out what the host lacks, and the model is another one.
+  r.cpu = escape_option(machine.cpu()) + ",enforce";
+  if (r.accelerator == "tcg") r.cpu += when_emulated;
+  r.cpu += std::string{bits_option} + std::to_string(bits);
+  return bits;
+}
+
+pb::Machine machine_in(const std::vector<std::string>& argv) {
+  pb::Machine out;
+  const auto machine = value_of_option(argv, "-machine");
+  const auto type = machine.substr(0, machine.find(','));
+  if (type == microvm_type || q35_version(type)) out.set_type(std::string{type});
+  const auto cpu = value_of_option(argv, "-cpu");
+  const auto at = cpu.find(bits_option);
+  if (at == std::string_view::npos) return out;  // that of the host
+  unsigned bits = 0;
+  std::from_chars(cpu.data() + at + bits_option.size(), cpu.data() + cpu.size(), bits);
+  out.set_cpu(std::string{cpu.substr(0, cpu.find(','))});
+  out.set_address_bits(bits);
+  return out;
+}
+
+}  // namespace blixard::vm

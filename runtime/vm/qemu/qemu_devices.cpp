@@ -1,0 +1,92 @@
+#include "runtime/vm/qemu/qemu_devices.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "runtime/base/text/device_address.hpp"
+#include "runtime/vm/qemu/pci_addresses.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using command_line = std::vector<std::string>;
+
+void plug(command_line& argv, std::string device) {
+  argv.insert(argv.end(), {"-device", std::move(device)});
+}
+
+/// A medium that `-drive` has opened is closed when it is ejected; one of `-blockdev` would keep
+/// the space of a deleted image.
+void add_drives(command_line& argv, const qemu_devices& d) {
+  const auto disk = std::ranges::find_if(argv, [](const std::string& word) {
+    return (word.starts_with("virtio-blk-pci,") || word.starts_with("ide-hd,")) &&
+           (word.find(",drive=disk0,") != std::string::npos ||
+            word.find(",drive=scratch,") != std::string::npos);
+  });
+  const auto turn =
+      d.drives_first ? boot_index::first_cdrom + d.drives.size() : boot_index::own_disk;
+  if (disk != argv.end()) {
+    if (const auto at = disk->find(",bootindex="); at != std::string::npos)  // that of Windows
+      disk->erase(at, disk->find(',', at + 1) - at);
+    *disk += ",bootindex=" + std::to_string(turn);
+  }
+  for (std::size_t i = 0; i < d.drives.size(); ++i) {
+    const auto id = id_of_drive(i);
+    const auto& file = d.drives[i];
+    argv.insert(argv.end(),
+                {"-drive", "if=none,id=" + id + "-drive,media=cdrom,readonly=on" +
+                               (file.empty() ? "" : ",format=raw,file=" + escape_option(file))});
+    plug(argv, "ide-cd,id=" + id + ",bus=" + sata_port::cdrom(i) + ",drive=" + id +
+                   "-drive,bootindex=" + std::to_string(boot_index::first_cdrom + i));
+  }
+}
+
+/// QEMU takes it whenever it is plugged in.
+void add_usb(command_line& argv, const device_address& at, std::size_t place) {
+  if (std::ranges::count(argv, usb_controller_device()) == 0) plug(argv, usb_controller_device());
+  plug(argv, "usb-host,bus=usb.0,port=" + usb_port::passed(place) +
+                 (at.is == device_address::kind::usb_port
+                      ? ",hostbus=" + at.bus + ",hostport=" + at.port
+                      : ",vendorid=0x" + at.vendor + ",productid=0x" + at.product));
+}
+
+/// Behind a port of its own, as drivers of PCI Express expect it.
+void add_card(command_line& argv, const device_address& at, std::size_t place) {
+  constexpr std::size_t first_chassis = 101;  // behind those of the ports for disks
+  const auto port = "passed" + std::to_string(place);
+  plug(argv, "pcie-root-port,id=" + port +
+                 ",bus=pcie.0,chassis=" + std::to_string(first_chassis + place) +
+                 ",addr=" + pci_address::passed_port(place));
+  for (std::size_t i = 0; i < at.functions.size(); ++i)
+    plug(argv, "vfio-pci,host=" + at.functions[i] + ",bus=" + port + ",addr=0." +
+                   std::to_string(i) +
+                   (i == 0 && at.functions.size() > 1 ? ",multifunction=on" : ""));
+}
+
+}  // namespace
+
+std::string id_of_drive(std::size_t drive) { return "cd" + std::to_string(drive); }
+
+void add_devices(std::vector<std::string>& argv, const qemu_devices& devices) {
+  if (devices.returns_memory)
+    for (auto& word : argv)
+      if (word.starts_with("virtio-balloon-")) word += ",free-page-reporting=on";
+  if (!devices.drives.empty()) add_drives(argv, devices);
+  if (devices.watchdog) {
+    plug(argv, std::string{"i6300esb,addr="} + pci_address::watchdog);
+    argv.insert(argv.end(), {"-action", "watchdog=reset"});
+  }
+  std::size_t on_usb = 0;
+  std::size_t cards = 0;
+  for (const auto& text : devices.of_host) {
+    const auto at = parse_device_address(text);
+    if (!at) continue;  // a node with such a one does not start
+    if (at->is == device_address::kind::pci)
+      add_card(argv, *at, cards++);
+    else
+      add_usb(argv, *at, on_usb++);
+  }
+}
+
+}  // namespace blixard::vm

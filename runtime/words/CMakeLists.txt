@@ -1,1 +1,0 @@
-blixard_library(words LINK blixard_base blixard_messages blixard_proto)

@@ -1,0 +1,348 @@
+// Claims about the router's door: who it says asks, what it decides itself, and when it waits.
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include "actors/routing/router.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "tests/actors/stubs.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::actors::test {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+template <class Message>
+Message written(const std::string& text) {
+  Message out;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &out)) << text;
+  return out;
+}
+
+const std::string a_hash(32, 'h');
+
+net::proof client_link(const std::string& name) { return {net::certified{.name = name}, "key"}; }
+net::proof with_token(const std::string& hash) { return {.token = hash}; }
+net::proof of_node(std::uint64_t id, const std::string& key = "key") {
+  return {net::certified{net::certified::role::node, node_id{id}, {}}, key};
+}
+
+/// A router that leads and has caught up, in a cluster of level 2 where "*" has nothing.
+struct door : ::testing::Test, surroundings {
+  state::testing::fixture cluster;
+
+  door() {
+    to.raft = system.spawn<raft_stub>(seen);
+    to.state = system.spawn<state_stub>(seen);
+    to.router = system.spawn<router>(static_cast<host*>(nullptr), to, facts,
+                                     static_cast<net::loop*>(nullptr),
+                                     static_cast<net::transport*>(nullptr), nullptr);
+    for (std::uint64_t id : {1, 2}) {
+      auto n = state::testing::fixture::node_of(id);
+      n.set_level(limits::level);
+      cluster.register_node(n);
+    }
+    cluster.clock_ms = unix_time_ms();
+    facts.level = limits::level;
+    commit("cluster_level { level: 2 }");
+    commit("access_set { name: '*' }");
+    commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
+    commit("access_set { name: 'bob' tenant: 'shop' role: ROLE_ADMIN }");
+    apply();
+    caf::anon_send(to.router, leader_changed{facts.self, term{2}});
+    run();
+  }
+  void commit(const std::string& text) {
+    auto c = written<pb::Command>(text);
+    c.mutable_who()->set_node(1);
+    EXPECT_EQ(cluster.run(c).message(), "") << text;
+    facts.committed_elsewhere = cluster.sm.applied_index().value();
+  }
+  void apply(bool has_caught_up = true) {
+    facts.rights.store(std::make_shared<const state::rights_view>(cluster.sm.for_doors()));
+    ++facts.rights_version;
+    published_state now;
+    now.applied = cluster.sm.applied_index();
+    now.initialized = has_caught_up ? 1 : 0;
+    flags.set_state(now);
+  }
+  void tick(std::uint64_t times = 1) {
+    for (; times > 0; --times) {
+      caf::anon_send(to.router, tick_atom::value);
+      run();
+    }
+  }
+  void sends(const net::proof& shown, frame_kind kind, const slice& body,
+             std::uint64_t connection) {
+    inbound in{connection_id{connection}, {}, {}, std::make_shared<const net::proof>(shown)};
+    in.frames.push_back(frame::make({.kind = kind, .request = request_id{1}}, body));
+    caf::anon_send(to.router, std::move(in));
+    run();
+  }
+  /// Whether it is proposed at once.
+  bool commands(const net::proof& shown, const std::string& text, std::uint64_t connection = 9) {
+    const auto before = proposed().size();
+    sends(shown, frame_kind::command, to_slice(written<pb::Command>(text)), connection);
+    return proposed().size() > before;
+  }
+  std::vector<pb::Command> proposed() const {
+    std::vector<pb::Command> out;
+    for (const auto& batch : seen.proposals_batches)
+      for (const auto& one : batch.list) EXPECT_TRUE(parse(out.emplace_back(), one.frame->body()));
+    return out;
+  }
+  /// The leader says how far the log is committed.
+  void answer_look() {
+    const auto from = seen.read_batches.back().list.back().from;
+    pb::Answer a;
+    a.set_index(cluster.sm.applied_index().value());
+    caf::anon_send(to.router, answers{{{from, answer_frame(from.request, a)}}});
+    run();
+  }
+  void refuse_last() {
+    const auto from = seen.proposals_batches.back().list.back().from;
+    const auto no =
+        error_answer(from.request, make_error(errc::permission_denied, "no"), facts.self);
+    caf::anon_send(to.router, answers{{{from, no}}});
+    run();
+  }
+  /// What the door itself says to that request.
+  std::optional<error> verdict(const net::proof& shown, frame_kind kind, const slice& body) {
+    const door_facts known{
+        .self = facts.self, .has_tls = true, .own_key = "own", .known = facts.rights.load()};
+    visitor v{.shown = std::make_shared<const net::proof>(shown)};
+    identify(known, cluster.clock_ms, v);
+    return why_not(
+        known, v, *frame::make({.kind = kind}, body),
+        kind == frame_kind::admin ? state::subject::other : state::subject_of(kind, body));
+  }
+  errc asks(const net::proof& shown, const std::string& text) {
+    const auto why = verdict(shown, frame_kind::local, to_slice(written<pb::Query>(text)));
+    return why ? why->code : errc::ok;
+  }
+  errc changes_members(const net::proof& shown, const std::string& text) {
+    const auto why = verdict(shown, frame_kind::admin, to_slice(written<pb::AdminRequest>(text)));
+    return why ? why->code : errc::ok;
+  }
+  void remove(std::uint64_t id) {
+    const auto change =
+        written<pb::ConfChange>("changes { op: CONF_REMOVE node: " + std::to_string(id) + " }");
+    cluster.apply_bytes(change.SerializeAsString(), entry_kind::conf);
+    apply();
+  }
+};
+
+const std::string put = "kv_put { key: 'k' }";
+const std::string stop = "vm_action { name: 'db' action: VM_STOP }";
+const std::string new_token =
+    "token_create { hash: '" + a_hash + "' name: 'alice' lasts_seconds: 60 }";
+
+TEST_F(door, says_who_commands_and_leaves_a_put_as_it_came) {
+  ASSERT_TRUE(commands(client_link("alice"), stop));
+  ASSERT_TRUE(commands(client_link("alice"), put));
+  EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1)");
+  EXPECT_FALSE(proposed()[1].has_who());
+}
+
+TEST_F(door, says_the_time_whatever_the_clock_of_a_client_says) {
+  ASSERT_TRUE(commands(client_link("alice"), "time_ms: 9000000000000 " + new_token));
+  EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
+  EXPECT_LE(proposed()[0].time_ms(), unix_time_ms());
+}
+
+TEST_F(door, says_the_time_also_where_it_knows_no_names) {
+  state::testing::fixture open;
+  facts.rights.store(std::make_shared<const state::rights_view>(open.sm.for_doors()));
+  ++facts.rights_version;
+  tick();
+  inbound in{connection_id{9}};
+  in.frames.push_back(frame::make({.kind = frame_kind::command, .request = request_id{1}},
+                                  to_slice(written<pb::Command>("time_ms: 5 " + stop))));
+  caf::anon_send(to.router, std::move(in));
+  run();
+  ASSERT_EQ(proposed().size(), 1U);
+  EXPECT_GE(proposed()[0].time_ms(), cluster.clock_ms);
+  EXPECT_FALSE(proposed()[0].has_who());
+}
+
+TEST_F(door, lets_no_client_say_who_it_is) {
+  EXPECT_FALSE(commands(client_link("alice"), stop + " who { node: 1 }"));
+  EXPECT_EQ(asks(client_link("alice"), "vm_list {} who { node: 1 }"), errc::permission_denied);
+}
+
+TEST_F(door, keys_and_members_take_a_role_in_all_tenants) {
+  commit("access_set { name: 'vera' tenant: '*' role: ROLE_VIEWER }");
+  apply();
+  EXPECT_FALSE(commands(client_link("bob"), put, 1));
+  EXPECT_FALSE(commands(client_link("vera"), put, 2));
+  EXPECT_EQ(asks(client_link("bob"), "kv_get {}"), errc::permission_denied);
+  EXPECT_EQ(asks(client_link("bob"), "kv_list {}"), errc::permission_denied);
+  EXPECT_EQ(asks(client_link("vera"), "kv_list {}"), errc::ok);
+  EXPECT_EQ(changes_members(client_link("alice"), "remove: 2"), errc::permission_denied);
+  EXPECT_EQ(changes_members(of_node(2), "remove: 2"), errc::ok);
+}
+
+TEST_F(door, an_open_connection_loses_its_rights_with_the_entry_that_takes_them) {
+  EXPECT_TRUE(commands(client_link("alice"), put));
+  commit("access_set { name: 'alice' }");
+  apply();
+  EXPECT_FALSE(commands(client_link("alice"), put));
+}
+
+TEST_F(door, a_node_that_lags_takes_the_keys_of_a_revoked_name_for_five_seconds_at_most) {
+  commit("access_set { name: 'alice' }");
+  tick(router::lag_max_ns / router::tick_ns);
+  EXPECT_TRUE(commands(client_link("alice"), put));
+  tick(2);
+  EXPECT_FALSE(commands(client_link("alice"), put));
+  commit("access_set { name: 'alice' tenant: '*' role: ROLE_OPERATOR }");
+  apply();
+  tick();
+  EXPECT_TRUE(commands(client_link("alice"), put));
+}
+
+TEST_F(door, a_node_that_has_just_started_passes_nothing_on_by_the_rights_of_before) {
+  apply(false);
+  EXPECT_FALSE(commands(client_link("alice"), put, 1));
+  EXPECT_FALSE(commands(of_node(2), put, 2));
+  commit("access_set { name: 'alice' }");
+  apply();
+  tick();
+  ASSERT_EQ(proposed().size(), 2U);
+  EXPECT_TRUE(proposed()[0].has_kv_put() != proposed()[1].has_kv_put());
+  for (const auto& batch : seen.proposals_batches)
+    EXPECT_NE(batch.list[0].from.connection, connection_id{1});
+  const auto note = proposed()[proposed()[0].has_event_note() ? 0 : 1];
+  EXPECT_EQ(note.who().name(), "alice");
+  EXPECT_EQ(note.event_note().why().code(), pb::Why::ASKED_FOR_KEYS);
+}
+
+TEST_F(door, says_who_asks_for_a_change_of_the_cluster_whatever_the_client_says) {
+  const auto request = written<pb::AdminRequest>("transfer: 2 who { name: 'alice' }");
+  sends(of_node(2), frame_kind::admin, to_slice(request), 1);
+  tick();
+  ASSERT_EQ(proposed().size(), 1U);
+  EXPECT_EQ(proposed()[0].event_note().why().code(), pb::Why::ASKED_TO_LEAD);
+  EXPECT_EQ(proposed()[0].who().name(), "");
+  EXPECT_EQ(proposed()[0].who().node(), 2U);
+}
+
+TEST_F(door, nor_does_it_serve_them_itself_while_it_may_catch_up) {
+  apply(false);
+  const auto read = to_slice(written<pb::Query>("kv_get { key: 'k' }"));
+  sends(client_link("alice"), frame_kind::local, read, 1);
+  commit("access_set { name: 'alice' }");
+  apply();
+  tick();
+  EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 1"));
+}
+
+TEST_F(door, a_new_token_waits_until_this_node_has_applied_it_and_keeps_its_order) {
+  commit(new_token);
+  EXPECT_FALSE(commands(with_token(a_hash), stop));
+  answer_look();
+  apply();
+  EXPECT_FALSE(commands(with_token(a_hash), put)) << "it would overtake";
+  tick();
+  ASSERT_EQ(proposed().size(), 2U);
+  EXPECT_EQ(proposed()[0].who().ShortDebugString(), R"(name: "alice" via: 1 token: "686868")");
+  EXPECT_TRUE(proposed()[1].has_kv_put());
+}
+
+TEST_F(door, any_number_of_forged_tokens_cost_two_reads_and_no_entry) {
+  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(commands(with_token("forged"), stop, c));
+  answer_look();
+  answer_look();
+  for (std::uint64_t c = 1; c <= 100; ++c) EXPECT_FALSE(commands(with_token("forged"), stop, c));
+  tick(40);
+  EXPECT_EQ(seen.read_batches.size(), 2U);
+  EXPECT_TRUE(proposed().empty());
+  EXPECT_THAT(registry.text("router_denied"), HasSubstr("blixard_router_denied_total 200"));
+}
+
+TEST_F(door, no_more_than_the_bound_wait) {
+  apply(false);
+  for (std::uint64_t c = 1; c <= router::held_max + 5; ++c)
+    sends(client_link("alice"), frame_kind::command, kv_put("k")->body(), c);
+  apply();
+  tick();
+  EXPECT_EQ(proposed().size(), router::held_max);
+}
+
+TEST_F(door, a_token_ends_by_its_clock_and_an_invitation_asks_one_thing) {
+  commit(new_token);
+  commit("token_create { hash: '" + std::string(32, 'i') + "' lasts_seconds: 60 }");
+  apply();
+  EXPECT_EQ(asks(with_token(a_hash), "kv_get {}"), errc::ok);
+  EXPECT_EQ(asks(with_token(std::string(32, 'i')), "host_certificate {}"), errc::ok);
+  EXPECT_EQ(asks(with_token(std::string(32, 'i')), "whoami {}"), errc::permission_denied);
+  cluster.clock_ms += 60'000;
+  EXPECT_EQ(asks(with_token(a_hash), "kv_get {}"), errc::unauthenticated);
+}
+
+TEST_F(door, a_node_that_is_no_member_may_only_ask_to_join_as_itself) {
+  EXPECT_EQ(changes_members(of_node(3), "join { node: 3 itself: true }"), errc::ok);
+  EXPECT_EQ(asks(of_node(3), "node_show { id: 3 }"), errc::ok);
+  EXPECT_THAT(
+      (std::vector{changes_members(of_node(3), "join { node: 2 itself: true }"),
+                   changes_members(of_node(3), "remove: 2"), asks(of_node(3), "kv_get {}"),
+                   asks(of_node(3), "node_show { id: 2 }"), asks(of_node(3), "vm_list {}")}),
+      ::testing::Each(errc::permission_denied));
+}
+
+TEST_F(door, a_removed_id_joins_again_once_it_is_invited) {
+  remove(2);
+  const std::string join = "join { node: 2 itself: true }";
+  EXPECT_EQ(asks(of_node(2), "kv_get {}"), errc::permission_denied);
+  EXPECT_EQ(changes_members(of_node(2), join), errc::unauthenticated);
+  commit("token_create { hash: '" + a_hash + "' host: 2 lasts_seconds: 60 }");
+  apply();
+  EXPECT_EQ(changes_members(of_node(2), join), errc::ok);
+}
+
+TEST_F(door, without_rows_all_is_as_before_but_for_the_certificate_of_a_removed_node) {
+  for (const std::string name : {"*", "alice", "bob"})
+    commit("access_set { name: '" + name + "' forget: true }");
+  remove(2);
+  EXPECT_THAT((std::vector{asks(of_node(3), "kv_get {}"), asks(client_link("anyone"), "kv_get {}"),
+                           changes_members(of_node(2), "join { node: 2 itself: true }"),
+                           asks(of_node(2), "kv_get {}")}),
+              ElementsAre(errc::ok, errc::ok, errc::ok, errc::permission_denied));
+}
+
+TEST_F(door, after_a_refusal_a_connection_has_one_command_a_second_for_ten_seconds) {
+  const auto bob = client_link("bob");
+  ASSERT_TRUE(commands(bob, stop));
+  refuse_last();
+  for (int tenths = 0; tenths < 100; ++tenths) {
+    for (int i = 0; i < 3; ++i) commands(bob, stop);
+    tick();
+  }
+  EXPECT_EQ(proposed().size(), 11U);
+  EXPECT_TRUE(commands(bob, stop));
+  EXPECT_TRUE(commands(bob, stop));
+}
+
+TEST_F(door, new_connections_do_not_get_a_refused_name_around_that) {
+  for (std::uint64_t c = 1; c <= 1000; ++c)
+    if (commands(client_link("bob"), stop, c)) refuse_last();
+  EXPECT_EQ(proposed().size(), slow_lane::refusals_of_a_name + 1);
+  EXPECT_TRUE(commands(client_link("alice"), stop, 1001));
+}
+
+TEST_F(door, what_a_node_does_itself_it_does_in_its_own_name) {
+  for (const char* text : {"vm_move { name: 'db' }", "vm_report { node: 1 }"}) {
+    const auto body = to_slice(written<pb::Command>(text));
+    caf::anon_send(to.router, local_request{frame::make({.kind = frame_kind::command}, body),
+                                            caf::actor_cast<caf::strong_actor_ptr>(to.state)});
+  }
+  run();
+  ASSERT_EQ(proposed().size(), 2U);
+  EXPECT_EQ(proposed()[0].who().node(), 1U);
+  EXPECT_FALSE(proposed()[1].has_who());
+}
+
+}  // namespace
+}  // namespace blixard::actors::test

@@ -1,0 +1,44 @@
+// Claims about actors that die or hang: neither goes unnoticed.
+#include "actors/watchdog.hpp"
+
+#include <gtest/gtest.h>
+
+#include "actors/node_state/planner.hpp"
+#include "tests/actors/stubs.hpp"
+
+namespace blixard::actors::test {
+namespace {
+
+class thrower final : public caf::event_based_actor {
+ public:
+  explicit thrower(caf::actor_config& c) : caf::event_based_actor(c) {
+    set_exception_handler(must_not_throw("throwing"));
+  }
+  caf::behavior make_behavior() override {
+    return {[](tick_atom) { throw std::runtime_error("out of cheese"); }};
+  }
+};
+
+TEST(vital, an_actor_whose_handler_throws_ends_the_process_and_is_named) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_DEATH(
+      {
+        surroundings s;
+        caf::anon_send(s.system.spawn<thrower>(), tick_atom::value);
+        s.run();
+      },
+      "the throwing actor died: out of cheese");
+}
+
+TEST(vital, a_heartbeat_passes_through_the_mailbox) {
+  surroundings s;
+  s.to.planner = s.system.spawn<planner>(s.to, s.facts);
+  std::atomic<std::uint64_t> last{0};
+  caf::anon_send(s.to.planner, heartbeat{&last});
+  EXPECT_EQ(last, 0U) << "nobody has worked yet";
+  s.run();
+  EXPECT_NE(last, 0U);
+}
+
+}  // namespace
+}  // namespace blixard::actors::test

@@ -1,0 +1,120 @@
+// What figures cost a node, as the share of one processor (`percent`): all that it does for them in
+// two minutes, of real processes and files, with a scrape of /metrics/vms every 15 s. The target
+// for 300 VMs is 1 %. What QEMU and the guests spend on their answers is not in it.
+#include <benchmark/benchmark.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <csignal>
+#include <string>
+#include <vector>
+
+#include "messages/check.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/clocks.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/stats/exposition.hpp"
+#include "runtime/vm/guest/guest_stats.hpp"
+
+namespace blixard::figures {
+namespace {
+
+constexpr std::uint64_t scrape_every_ms = 15'000;
+constexpr std::string_view balloon_line =
+    R"({"return": {"stats": {"stat-htlb-pgalloc": 0, "stat-swap-out": 0, "stat-available-memory": )"
+    R"(113999872, "stat-htlb-pgfail": 0, "stat-free-memory": 120123392, "stat-minor-faults": 3114, )"
+    R"("stat-major-faults": 0, "stat-total-memory": 156323840, "stat-swap-in": 0, )"
+    R"("stat-disk-caches": 3321856}, "last-update": 1798250000}, "id": 7})";
+constexpr std::string_view agent_line =
+    R"({"return": [{"name": "vda15", "total-bytes": 129718272, "mountpoint": "/boot/efi", "disk": )"
+    R"([{"bus-type": "virtio", "bus": 0, "unit": 0, "dev": "/dev/vda15", "target": 0}], )"
+    R"("used-bytes": 12134400, "type": "vfat"}, {"name": "vda1", "total-bytes": 9876543210, )"
+    R"("mountpoint": "/", "disk": [{"bus-type": "virtio", "bus": 0, "unit": 0, "dev": "/dev/vda1", )"
+    R"("target": 0}], "used-bytes": 1234567890, "type": "ext4"}]})";
+
+/// Processes that wait, each under a parent of its own, as VMs are under their guards.
+class crowd {
+ public:
+  explicit crowd(std::int64_t count) {
+    for (std::int64_t i = 0; i < count; ++i) add();
+  }
+  ~crowd() {
+    for (const auto& one : all_) {
+      ::kill(static_cast<pid_t>(one.pid), SIGKILL);
+      ::waitpid(static_cast<pid_t>(one.ancestor), nullptr, 0);
+    }
+  }
+  crowd(const crowd&) = delete;
+  crowd& operator=(const crowd&) = delete;
+  [[nodiscard]] const std::vector<source>& all() const { return all_; }
+
+ private:
+  void add() {
+    std::array<int, 2> ends{};
+    CHECK_EQ(::pipe(ends.data()), 0);
+    const unique_fd hears{ends[0]};
+    const unique_fd tells{ends[1]};
+    const pid_t parent = ::fork();
+    CHECK(parent >= 0);
+    pid_t child = 0;
+    if (parent == 0) {
+      child = ::fork();
+      ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+      if (child == 0) ::pause();
+      ::_exit(::write(tells.get(), &child, sizeof child) > 0 && ::wait(nullptr) > 0 ? 0 : 1);
+    }
+    CHECK(::read(hears.get(), &child, sizeof child) > 0 && child > 0);
+    all_.push_back({.pid = static_cast<std::uint64_t>(child),
+                    .pid_start = process_start_time(child).value_or(0),
+                    .ancestor = static_cast<std::uint64_t>(parent)});
+  }
+
+  std::vector<source> all_;
+};
+
+void hear_guests(recorder& node, std::uint64_t count, moment now) {
+  for (std::uint64_t id = 1; id <= count; ++id) {
+    if (now.steady_ms % guest_memory_every_ms == 0)
+      node.guest_uses(vm_id{id}, vm::guest_memory_in(vm::parse_qmp(balloon_line).text)->used_bytes,
+                      now);
+    if (now.steady_ms % guest_files_every_ms == 0)
+      node.guest_has(vm_id{id}, vm::file_systems_in(vm::parse_qmp(agent_line).text), now);
+  }
+}
+
+void two_minutes(benchmark::State& state) {
+  const crowd processes{state.range(0)};
+  const bool has_guests = state.range(1) != 0;
+  recorder node{"/"};
+  std::uint64_t count = 0;
+  for (auto where : processes.all()) {
+    auto one = std::make_shared<pb::Vm>();
+    one->set_id(++count);
+    one->mutable_spec()->set_tenant("default");
+    one->mutable_spec()->set_name("web-" + std::to_string(count));
+    if (has_guests) where = {where.pid, where.pid_start, 0, {"/etc/passwd"}, {"lo"}, {}};
+    node.track(std::move(one), std::move(where));
+  }
+  moment now;
+  const auto began_ns = time_of(CLOCK_THREAD_CPUTIME_ID);
+  for ([[maybe_unused]] auto turn : state)
+    for (std::uint64_t passed = 0; passed < guest_files_every_ms; passed += measure_every_ms) {
+      now.steady_ms += measure_every_ms;
+      if (has_guests) hear_guests(node, count, now);
+      node.measure(now);
+      if (passed % scrape_every_ms == 0) benchmark::DoNotOptimize(exposition_of(node.all(now)));
+    }
+  const auto spent_ms = static_cast<double>(time_of(CLOCK_THREAD_CPUTIME_ID) - began_ns) / 1e6;
+  state.counters["percent"] = 100 * spent_ms / static_cast<double>(now.steady_ms);
+  CHECK(is_known(now_of(node.all(now).back().figures, pb::Figure::CPU)));
+}
+BENCHMARK(two_minutes)
+    ->ArgNames({"vms", "guests"})
+    ->ArgsProduct({{3, 300}, {0, 1}})
+    ->Unit(benchmark::kMillisecond);
+
+}  // namespace
+}  // namespace blixard::figures

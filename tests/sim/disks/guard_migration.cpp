@@ -1,0 +1,163 @@
+// The guard's part in a live move: carries out what the movers
+// (runtime/disks/replication/migration.hpp) decide, and plays QEMU's migration.
+#include <memory>
+#include <utility>
+
+#include "tests/sim/disks/guard.hpp"
+#include "tests/sim/disks/host.hpp"
+
+namespace blixard::sim::disks {
+namespace {
+
+using copies::move_step;
+
+constexpr std::uint64_t memory_pieces = 8;
+
+}  // namespace
+
+bool guard::may_leave() const noexcept {
+  return guest_.runs() && !refitting_ && !closing_ && !is_leaving() && !is_arriving();
+}
+
+void guard::learn_stay(const pb::Vm& vm) {
+  if (assignment_ == 0 && vm.generation() > awaits_) assignment_ = vm.placed_index();
+}
+
+void guard::leave_for(host& target, std::uint64_t generation) {
+  // Some guests change their memory faster than it is sent.
+  const auto needed =
+      world_.chance.one_in(6) ? UINT64_MAX : world_.chance.between(1, 2) * memory_pieces;
+  auto way = std::make_shared<stream>(stream{.to = &target,
+                                             .target = target.vm->number(),
+                                             .from_node = host_.daemon,
+                                             .to_node = target.daemon,
+                                             .converges_at = needed});
+  target.vm->in_ = way;
+  if (!source_.begin(generation, now_ms())) return;
+  world_.note("host %d: its memory goes to host %d at %d", int(host_.id.value()),
+              int(target.id.value()), int(generation));
+  out_ = std::move(way);
+  has_sent_ = false;
+  act();
+}
+
+void guard::got_locks() {
+  has_locks_ = true;
+  wants_locks_ = closing_ = false;
+  change_relay();
+}
+
+void guard::move() {
+  if (is_dead_) return;
+  if (world_.has_disk) {
+    const auto are = closing_ && core_->is_finished() ? copies::disks_are::closed
+                     : lets_run_ && !closing_         ? copies::disks_are::open
+                                                      : copies::disks_are::busy;
+    source_.disks(are, now_ms());
+    if (target_) target_->disks(are, now_ms());
+  }
+  auto steps = source_.take();
+  if (steps.empty() && target_) steps = target_->take();
+  for (const auto step : steps) carry_out(step);
+  if (!steps.empty()) act();
+}
+
+void guard::carry_out(move_step step) {
+  switch (step) {
+    case move_step::spare_guest:
+      return core_->spare_guest(true, now_ms());
+    case move_step::hold_guest:
+      return guest_.hold(true);
+    case move_step::send:
+      return send_memory();
+    case move_step::cancel:
+      out_->is_closed = true;
+      return;
+    case move_step::compare:
+      return later(world_.takes(200 * ms), [this, way = out_] {
+        if (way != out_) return;
+        source_.compared(!world_.is_healed && world_.chance.one_in(4) ? "in 2 pages" : "",
+                         now_ms());
+        act();
+      });
+    case move_step::close_disks:
+      closing_ = true;
+      return core_->rest(now_ms());
+    case move_step::release_locks:
+      has_locks_ = false;
+      return;
+    case move_step::open_disks:
+      wants_locks_ = true;
+      return;
+    case move_step::let_go:
+      return let_go();
+    case move_step::end:
+      world_.note("host %d: that memory is worth nothing", int(host_.id.value()));
+      is_dead_ = true;
+      guest_.die();
+      return core_->ended(false, now_ms());
+  }
+}
+
+void guard::let_go() {
+  if (!out_) return guest_.arrive();
+  world_.note("host %d: the guest stays", int(host_.id.value()));
+  world_.counts.stays += has_sent_ ? 1 : 0;
+  out_.reset();
+  core_->spare_guest(false, now_ms());
+  guest_.hold(false);
+}
+
+// --- QEMU's migration
+
+bool guard::is_broken(const stream& s) const {
+  return s.is_closed || !s.to->lives(s.target) || s.to->vm->is_dead_ ||
+         host_.daemon != s.from_node || s.to->daemon != s.to_node || !world_.reach(host_, *s.to);
+}
+
+/// Each end notices by itself, or never, that the other one is gone.
+void guard::watch_stream() {
+  if (!world_.o.moves) return;
+  source_.tick(now_ms());
+  if (out_ && is_broken(*out_) && world_.chance.one_in(8)) source_.lost("it is gone", now_ms());
+  if (target_ && in_.expired()) target_->failed();
+  act();
+}
+
+void guard::send_memory() {
+  later(world_.takes(40 * ms), [this, way = out_] {
+    if (is_dead_ || !guest_.runs() || way != out_) return;
+    auto& s = *out_;
+    if (is_broken(s)) return end_sending(false);
+    // Who has loaded all of it says so, and that has to arrive, too.
+    if (s.is_loaded) return end_sending(true);
+    send_memory();
+    if (s.to->is_still()) return;
+    const bool is_last = s.sent >= (guest_.is_held() ? memory_pieces : s.converges_at);
+    if (!is_last) {
+      source_.sent(++s.sent, memory_pieces, now_ms());
+      return act();
+    }
+    guest_.switch_over(true);
+    if (!guest_.is_idle()) return;
+    s.is_loaded = true;
+    auto& there = *s.to->vm;
+    there.guest_.load(guest_);
+    there.later(world_.takes(20 * ms), [&there] {
+      there.target_->loaded(there.now_ms());
+      there.act();
+    });
+  });
+}
+
+void guard::end_sending(bool completed) {
+  world_.note("host %d: QEMU says %s", int(host_.id.value()), completed ? "completed" : "failed");
+  has_sent_ = completed;
+  for (auto* h : {&host_, out_->to}) world_.tempt(*h, 4);
+  guest_.switch_over(false);
+  if (completed) guest_.hold(true);
+  completed ? source_.completed(now_ms()) : source_.failed("the stream has ended", now_ms());
+  act();
+}
+
+}  // namespace blixard::sim::disks

@@ -1,0 +1,310 @@
+#include "tests/sim/driver/driver.hpp"
+
+#include <cstring>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/os/exit_code.hpp"
+
+namespace blixard::sim {
+namespace {
+
+using consensus::fact;
+using consensus::origin;
+
+routing::lanes_config small_lanes() {
+  routing::lanes_config c;
+  for (auto& lane : c.lane) lane = {.max_items = 128, .max_bytes = 1 << 20, .retry_after_ms = 10};
+  return c;
+}
+
+origin origin_of(const client_request& r) {
+  return {.where = origin::kind::connection,
+          .connection = connection_id{r.client},
+          .request = request_id{r.attempt}};
+}
+
+// As it arrives: the body in one piece.
+frame_ptr received(const frame_ptr& sent) {
+  const auto pieces = sent->pieces();
+  if (pieces.size() == 1) return sent;
+  std::size_t size = 0;
+  for (const auto& p : pieces) size += p.size();
+  auto b = buffer::make(size);
+  std::size_t at = 0;
+  for (const auto& p : pieces) {
+    if (!p.empty()) std::memcpy(b->data() + at, p.data(), p.size());
+    at += p.size();
+  }
+  const auto* bytes = b->data();
+  return frame::make(sent->header(), slice{std::move(b), bytes, size});
+}
+
+frame_ptr admin_frame(const pb::AdminRequest& r) {
+  return frame::make({.kind = frame_kind::admin}, to_slice(r));
+}
+
+}  // namespace
+
+driver::driver(site& where, host& world)
+    : where_(where), world_(world), common_(world.common()), checks_(world.checks(where)) {
+  ++where_.starts;
+  recover();
+}
+
+driver::link::link() : main(small_lanes()), bulk(small_lanes()) {}
+
+link_lanes& driver::lane(node_id to, bool bulk) {
+  if (links_.size() <= to.value()) links_.resize(to.value() + 1);
+  auto& l = links_[to.value()];
+  if (!l) l = std::make_unique<link>();
+  return bulk ? l->bulk : l->main;
+}
+
+// ---------------------------------------------------------------- inputs
+
+void driver::tick() {
+  if (++ticks_ % 10 == 0) state_->tick();
+  member_->tick();
+  keys_.leader_is(core().lead(), now_ns());
+  create_vms();
+  if (!common_.as_foreseen) own_vms();
+  do_duties();
+  renew_lease();
+  run_vms();
+  look_after_vms();
+  work_on_hardware();
+  work_on_policies();
+  work_on_suspends();
+  work_on_jobs();
+  work_on_tasks();
+  flush();
+}
+
+void driver::receive(const wire& w) {
+  const auto& body = w.frame->body();
+  switch (w.frame->header().kind) {
+    case frame_kind::raft:
+      member_->receive(ignores(w.from) ? consensus::raft_frames{w.from, {}}
+                                       : consensus::raft_frames{w.from, {w.frame}});
+      break;
+    case frame_kind::lease_grant:
+      granted(w.from, body);
+      break;
+    case frame_kind::command:
+      propose_as_it_is(body);
+      break;
+    case frame_kind::lease: {
+      std::uint64_t words[2];
+      std::memcpy(words, body.data(), sizeof words);
+      member_->ask(consensus::lease_request{w.from, words[0], words[1]});
+      break;
+    }
+    case frame_kind::removed:
+      member_->told_removed(w.from);
+      break;
+    case frame_kind::admin:
+      member_->administer({{}, w.frame});
+      break;
+    default:
+      throw failure("frames", "nobody here expects such a one");
+  }
+  flush();
+}
+
+void driver::request(const client_request& r) {
+  if (r.read) {
+    consensus::reads all;
+    all.list.push_back({origin_of(r), frame::make({.kind = frame_kind::query}, r.body)});
+    member_->ask(all);
+    return flush();
+  }
+  const auto command = has(mutant::retry_without_session) ? without_session(r.body) : r.body;
+  consensus::proposals all;
+  all.list.push_back({origin_of(r), frame::make({.kind = frame_kind::command}, command)});
+  member_->propose(all);
+  flush();
+}
+
+void driver::on_turn(turn what) {
+  switch (what) {
+    case turn::disk:
+      finish_write();
+      break;
+    case turn::machine:
+      run_machine();
+      break;
+    case turn::loader:
+      finish_load();
+      break;
+    case turn::filer:
+      filing_->fill();
+      mail_.emplace_back(*std::exchange(filing_, std::nullopt));
+      break;
+  }
+  flush();
+}
+
+void driver::change_membership(const raft::conf_change& change) {
+  member_->change(change);
+  flush();
+}
+
+void driver::remove(node_id id) {
+  pb::AdminRequest r;
+  r.set_remove(id.value());
+  member_->administer({{}, admin_frame(r)});
+  flush();
+}
+
+void driver::admit(const client_request& from, const site& who) {
+  pb::AdminRequest r;
+  auto& join = *r.mutable_join();
+  join.set_node(who.id.value());
+  join.set_address(who.at.to_string());
+  join.set_itself(true);
+  join.set_witness(who.witness);
+  join.set_level(who.level);
+  member_->administer({origin_of(from), admin_frame(r)});
+  flush();
+}
+
+void driver::learn_address(const site& who) {
+  pb::AdminRequest r;
+  r.mutable_join()->set_node(who.id.value());
+  r.mutable_join()->set_address(who.at.to_string());
+  member_->administer({{}, admin_frame(r)});
+  flush();
+}
+
+void driver::transfer(node_id target) {
+  pb::AdminRequest r;
+  r.set_transfer(target.value());
+  member_->administer({{}, admin_frame(r)});
+  flush();
+}
+
+void driver::probe_read() {
+  consensus::reads all;
+  all.list.push_back({{}, frame::make({.kind = frame_kind::query}, slice{})});
+  member_->ask(all);
+  flush();
+}
+
+void driver::propose_as_it_is(const slice& command) {
+  if (!is_leader()) return;
+  consensus::proposals all;
+  all.list.push_back({{}, frame::make({.kind = frame_kind::command}, command)});
+  member_->propose(all);
+}
+
+// ---------------------------------------------------------------- what the member asks for
+
+void driver::flush() {
+  do {
+    flush_wanted_ = false;
+    member_->flush();
+    checks_.after_step(core());
+    read_mail();
+  } while (flush_wanted_);
+}
+
+void driver::persist(consensus::persist_request&& request) {
+  for (const auto& e : request.entries) checks_.entry_written(core(), e);
+  newest_write_ = request.seq;
+  mail_.emplace_back(std::move(request));
+}
+
+void driver::apply(consensus::committed&& batch) {
+  for (const auto& e : batch.entries) {
+    checks_.committed(core(), e);
+    if (e.kind != entry_kind::conf) continue;
+    const auto change = raft::decode_conf_change(e.data);
+    for (const auto& c : change->changes)
+      if (c.op == raft::conf_op::remove) world_.removed(c.node);
+  }
+  put(std::move(batch));
+}
+
+std::string driver::describe(const snapshot& s) const { return to_string(s.index); }
+
+void driver::send(consensus::to_peers&& frames) {
+  for (auto& f : frames.frames) {
+    const auto whole = received(f.frame);
+    const auto& head = whole->header();
+    if (head.kind == frame_kind::raft && head.cls == priority::critical) {
+      if (!raft::decode_into(whole->body(), sent_)) throw failure("codec", "own message");
+      const auto& m = sent_.msg;
+      checks_.released({m.type, m.from, m.to, m.term, m.reject});
+    }
+    post(f.to, f.bulk, whole);
+  }
+}
+
+void driver::post(node_id to, bool bulk, frame_ptr f) {
+  const auto head = f->header();
+  // Refused is lost: whoever sent it sends it again.
+  (void)lane(to, bulk).push(head.cls, {where_.id, to, bulk, where_.generation, std::move(f)},
+                            head.length, head.kind == frame_kind::raft ? head.request.value() : 0);
+  world_.transmit(where_.id, to, bulk);
+}
+
+void driver::answer(const origin& to, reply_kind kind, std::shared_ptr<const pb::Answer> answer,
+                    bool is_known) {
+  if (to.where == origin::kind::nobody) return;
+  node_id leader = core().id();
+  if (kind != reply_kind::answered) leader = is_leader() ? node_id{} : core().lead();
+  world_.reply({static_cast<std::uint32_t>(to.connection.value()), where_.generation,
+                to.request.value(), kind, leader, std::move(answer), is_known});
+}
+
+void driver::refuse(const origin& to, const error& why) {
+  answer(to, outcome_of(why.code) == blixard::outcome::fail ? reply_kind::not_applied
+                                                            : reply_kind::unknown);
+}
+
+void driver::done(const origin& to, const std::string&) { answer(to, reply_kind::answered); }
+
+void driver::route(const origin& from, frame_ptr frame) {
+  const bool is_own = from.where == origin::kind::nobody;
+  if (is_own && frame->header().kind == frame_kind::admin && core().lead() && !is_leader())
+    return post(core().lead(), false, std::move(frame));
+  answer(from, reply_kind::not_applied);
+}
+
+void driver::note(fact what, node_id who, std::uint64_t a, std::uint64_t b) {
+  switch (what) {
+    case fact::round_begins:
+      needed_[a] = checks_.newest_commit();
+      return;
+    case fact::round_ends:
+      checks_.read_confirmed(where_.id, log_index{b}, needed_.at(a));
+      needed_.erase(a);
+      return;
+    case fact::leads:
+      world_.trace("leads", where_.id, a, 0);
+      return world_.leads(where_.id);
+    case fact::leads_no_more:
+      needed_.clear();
+      return world_.trace("leads_no_more", where_.id, a, 0);
+    case fact::snapshot_begins:
+      return world_.trace("snapshot_to", who, a, b);
+    case fact::snapshot_resumes:
+      return world_.trace("goes_on", who, a, b);
+    case fact::snapshot_ends:
+      return world_.trace("snapshot_end", who, a, 0);
+    case fact::node_down:
+      return world_.trace("down", who, a, where_.id.value());
+    default:
+      return;
+  }
+}
+
+void driver::end(int code, const std::string& why) {
+  if (code != static_cast<int>(exit_code::removed)) throw failure("the process ended", why);
+  if (std::exchange(gone_, true)) return;
+  world_.trace("gone", where_.id, 0, 0);
+  world_.goes(where_.id);
+}
+
+}  // namespace blixard::sim

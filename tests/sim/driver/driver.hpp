@@ -1,0 +1,284 @@
+// One whole node: the product's member of the cluster (runtime/consensus/member/member.hpp), its
+// store on a simulated disk, lanes to its peers, its state machine, its VMs.
+//
+// What is asynchronous in a running node (disk, state machine) is a turn that the world schedules
+// here; what is done in it is the product's, too (runtime/consensus/member/disk_writer.hpp,
+// state_replica.hpp). What the actors add is in here once more, and mutants (options.hpp) of it.
+//
+//   receive / request / tick --> member --> disk mail     -(turn::disk)---> persisted
+//                                      '--> state mail    -(turn::machine)-> applied, replies
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <variant>
+#include <vector>
+
+#include "runtime/consensus/controllers/controllers.hpp"
+#include "runtime/consensus/member/disk_writer.hpp"
+#include "runtime/consensus/member/local_lease.hpp"
+#include "runtime/consensus/member/member.hpp"
+#include "runtime/consensus/member/state_replica.hpp"
+#include "runtime/net/routing/lanes.hpp"
+#include "runtime/net/routing/peer_keys.hpp"
+#include "tests/sim/site.hpp"
+
+namespace blixard::sim {
+
+using link_lanes = routing::lanes<wire>;
+
+class driver final : private consensus::surroundings,
+                     private consensus::disk_writer::listener,
+                     private consensus::replica::listener,
+                     private consensus::duties::listener {
+ public:
+  /// Starts the process from what the site's disk holds.
+  driver(site& where, host& world);
+
+  void tick();
+  void receive(const wire& w);
+  void request(const client_request& r);
+  void on_turn(turn what);
+  /// The nemesis, as an administrator.
+  void change_membership(const raft::conf_change& change);
+  void remove(node_id id);
+  /// A node that has an empty disk wants a place; answered when it has one.
+  void admit(const client_request& from, const site& who);
+  /// A member is somewhere else than the state says.
+  void learn_address(const site& who);
+  void transfer(node_id target);
+  /// It stops soon, and its VMs should outlive that.
+  void ask_for_longer_lease();
+  void set_failover(std::uint32_t seconds);
+  /// As a host that has shut down says it of itself.
+  void say_down(const pb::Node& node);
+  /// A read that nobody waits for: only whether it is confirmed rightly counts.
+  void probe_read();
+  /// Half a second without anything to write: the marks of what is durable are durable, too.
+  void settle_disk();
+
+  [[nodiscard]] const raft::core& core() const noexcept { return member_->core(); }
+  [[nodiscard]] const state::machine& machine() const noexcept { return state_->state(); }
+  [[nodiscard]] link_lanes& lane(node_id to, bool bulk);
+  /// It found out that it was removed, and ended.
+  [[nodiscard]] bool gone() const noexcept { return gone_; }
+
+ private:
+  struct repaired {};
+  /// For the disk, as in the WAL actor's mailbox. A snapshot is the node's own; an index says up to
+  /// where the log may go.
+  using disk_mail = std::variant<consensus::persist_request, snapshot, consensus::snapshot_filing,
+                                 consensus::keep_chunk, log_index, repaired>;
+  /// For the state machine, as in the node-state actor's. A snapshot is to be installed; a
+  /// configuration asks for one.
+  using state_mail =
+      std::variant<consensus::committed, consensus::ready_reads, snapshot, conf_state>;
+
+  // consensus::surroundings, driver.cpp
+  [[nodiscard]] std::uint64_t now_ns() const override { return where_.clock.at(world_.now()); }
+  [[nodiscard]] std::uint64_t boottime_ns() const override { return now_ns(); }
+  [[nodiscard]] std::int64_t unix_ms() const override { return 0; }
+  void flush_soon() override { flush_wanted_ = true; }  // it comes after each input
+  void persist(consensus::persist_request&& request) override;
+  void compact(log_index through) override { mail_.emplace_back(through); }
+  void keep(consensus::keep_chunk&& chunk) override { mail_.emplace_back(std::move(chunk)); }
+  void forget_damage() override { mail_.emplace_back(repaired{}); }
+  void apply(consensus::committed&& batch) override;
+  void install(const snapshot& s) override { put(s); }
+  void read(consensus::ready_reads&& r) override { put(std::move(r)); }
+  void take_snapshot(const conf_state& conf) override { put(conf); }
+  [[nodiscard]] std::string describe(const snapshot& s) const override;
+  void send(consensus::to_peers&& frames) override;
+  void grant(const consensus::lease_request& asked, std::uint64_t lease_ns) override;
+  [[nodiscard]] bool is_there(node_id id) const override { return world_.is_up(id); }
+  [[nodiscard]] tl::expected<node_id, error> who_is_at(const std::string& where) const override {
+    return world_.who_is_at(*net::address::parse(where));
+  }
+  [[nodiscard]] std::uint32_t level() const override { return machine().inventory()->level; }
+  void refuse(const consensus::origin& to, const error& why) override;
+  void done(const consensus::origin& to, const std::string& message) override;
+  void route(const consensus::origin& from, frame_ptr frame) override;
+  void leader_changed(node_id, blixard::term) override {}
+  void view_changed() override {}
+  void note(consensus::fact what, node_id who, std::uint64_t a, std::uint64_t b) override;
+  void end(int code, const std::string& why) override;
+
+  // driver.cpp
+  [[nodiscard]] bool has(mutant m) const noexcept { return common_.driver_bug == m; }
+  [[nodiscard]] bool is_leader() const noexcept { return core().is_leader(); }
+  void flush();
+  void post(node_id to, bool bulk, frame_ptr f);
+  void answer(const consensus::origin& to, reply_kind kind,
+              std::shared_ptr<const pb::Answer> answer = nullptr, bool is_known = false);
+  void propose_own(const slice& command) { propose_as_it_is(signed_by_this_node(command)); }
+  void propose_as_it_is(const slice& command);
+
+  // permissions.cpp
+  [[nodiscard]] slice signed_by_this_node(const slice& command) const;
+  void note_removals();
+  [[nodiscard]] bool ignores(node_id peer) const;
+
+  // driver_disk.cpp
+  void recover();
+  [[nodiscard]] consensus::options member_options(storage::recovery& found) const;
+  void first_start(storage::recovery& found);
+  void read_mail();
+  void write_when_due();
+  void finish_write();
+  void plan_ahead();
+  void expect_power() const;
+  void on_disk(consensus::persist_request& r) { disk_->add(std::move(r)); }
+  void on_disk(snapshot& own) { disk_->store(std::move(own)); }
+  void on_disk(consensus::snapshot_filing& filing) { disk_->place(filing); }
+  void on_disk(const consensus::keep_chunk& c);
+  void on_disk(log_index through) { disk_->compact(through); }
+  void on_disk(repaired);
+
+  // consensus::disk_writer::listener, driver_disk.cpp
+  void written(const std::vector<consensus::persist_request>& what, persist_seq last,
+               bool synced) override;
+  void space_is(const consensus::disk_space& now, const std::string& news) override;
+  void file(consensus::snapshot_filing&& filing) override;
+  void stored(snapshot&& s) override;
+  void not_stored(log_index index, const storage::storage_error& why) override;
+  void failed(const storage::storage_error& why) override;
+
+  // driver_state.cpp
+  void put(state_mail m);
+  void run_machine();
+  void on_state(consensus::committed& batch) { state_->apply(std::move(batch)); }
+  void on_state(const consensus::ready_reads& r) { state_->read(r); }
+  void on_state(const snapshot& s) { state_->install(s); }
+  void on_state(const conf_state& conf);
+  void finish_load();
+  void answer_read(const consensus::read_request& r);
+
+  // consensus::replica::listener, driver_state.cpp
+  void entry_applied(const entry& e) override;
+  void answer(const consensus::origin& to, const entry& e, pb::Answer& result) override;
+  void new_state() override {}
+  void new_inventory() override {}
+  void new_nodes(std::vector<state::leaseholder>&& holders,
+                 consensus::electorate&& voters) override;
+  void all_vms(consensus::vm_sync&& all) override;
+  void some_vms(consensus::vm_update&& changed) override;
+  void state_applied(log_index index) override;
+  void load(const snapshot& s) override;
+  void evaluate(const consensus::ready_reads& r) override;
+  void ask_elsewhere(consensus::read_request& r) override;
+
+  // consensus::duties::listener, driver_state.cpp
+  void propose(consensus::duty why, slice command) override;
+  void place(std::vector<consensus::place_vm>&& vms) override;
+
+  // driver_vms.cpp: VMs, their lease, those with disks
+  void run_vms();
+  void find_strangers();
+  [[nodiscard]] consensus::registration::moment moment() const;
+  void send_own(const slice& command);
+  void renew_lease();
+  void granted(node_id from, const slice& body);
+  void do_duties();
+  [[nodiscard]] std::uint64_t any_ready_node();
+  void create_vms();
+
+  // driver_vms.cpp: those with disks
+  void tell(const pb::Command& c);
+  [[nodiscard]] bool open_disk(std::uint64_t id);
+  void remove_file(const std::string& disk);
+  void look_after_vms();
+  void carry_out_removals();
+  [[nodiscard]] bool use_trash(const std::string& name, pb::Command& c);
+  void own_vms();
+  [[nodiscard]] bool is_disk_there(const pb::Vm& vm) const;
+
+  // driver_policies.cpp
+  struct run_work;
+  void work_on_policies();
+  void own_roamer();
+  void look_after_roamer(const pb::Vm& vm);
+
+  // driver_suspends.cpp
+  void work_on_suspends();
+  void own_sleeper(const pb::Vm* vm);
+  void look_after_sleeper(const pb::Vm& vm);
+  [[nodiscard]] pb::MemoryReport::Step save_memory(const pb::Vm& vm);
+  void judge_memory(const pb::Vm& vm);
+  [[nodiscard]] bool wakes(std::uint64_t id);
+
+  // driver_jobs.cpp
+  void work_on_jobs();
+  void own_job(const pb::Vm* vm);
+  void look_after_job(const pb::Vm& vm);
+  void judge_job(const entry& e);
+
+  // driver_hardware.cpp
+  [[nodiscard]] std::shared_ptr<const pb::Node> offered() const;
+  void work_on_hardware();
+  void own_pc(const std::string& name);
+  void look_after_pc(const pb::Vm& vm);
+  [[nodiscard]] bool starts_pc(const pb::Vm& vm);
+
+  // driver_tasks.cpp
+  struct task_work;
+  void work_on_tasks();
+  void hear_of_tasks(const entry& e);
+
+  site& where_;
+  host& world_;
+  const settings& common_;
+  checker& checks_;
+  std::unique_ptr<consensus::disk_writer> disk_;
+  std::unique_ptr<consensus::replica> state_;
+  std::unique_ptr<consensus::duties> duties_;
+  std::unique_ptr<consensus::member> member_;
+  std::map<std::uint64_t, log_index> needed_;  // by a read round, what anybody had committed
+  raft::decoded_message sent_;                 // scratch
+  routing::peer_keys keys_{600 * ms};          // two election timeouts
+  std::shared_ptr<task_work> tasks_;           // null: in this seed there are none
+  std::shared_ptr<run_work> run_;              // null: it has had none
+  std::shared_ptr<const pb::Vm> job_;          // as it was at job_index_
+  log_index job_index_;
+  bool gone_ = false;
+  std::uint64_t ticks_ = 0;
+
+  bool flush_wanted_ = false;
+  std::vector<disk_mail> mail_;
+  std::vector<disk_mail> reading_;  // scratch
+  std::optional<consensus::snapshot_filing> filing_;
+  bool writing_ = false;
+  std::uint64_t disk_due_ns_ = 0;  // it has something to do then, whatever comes
+  bool disk_full_ = false;
+  persist_seq newest_write_;
+  std::vector<state_mail> state_mail_;
+  std::optional<snapshot> loading_;
+  bool machine_woken_ = false;
+
+  struct link {
+    link();
+    link_lanes main;
+    link_lanes bulk;
+  };
+  std::vector<std::unique_ptr<link>> links_;  // by id
+
+  consensus::own_lease lease_{{.usual_ns = lease_duration_ns, .renew_ns = lease_renew_ns}};
+  std::set<std::uint64_t> assigned_;   // VMs of this node
+  std::set<std::uint64_t> strangers_;  // that live here, and may run elsewhere
+  std::uint64_t strangers_end_ns_ = 0;
+};
+
+/// As what a node registers.
+[[nodiscard]] std::shared_ptr<const pb::Node> described(const site& where);
+
+/// And whose state it is.
+[[nodiscard]] std::pair<state::machine, cluster_id> state_of(const snapshot& s);
+
+/// What the state machine learns with a change of members.
+[[nodiscard]] slice context_of(node_id id);
+
+/// The same command without its operation id: a retry of it is another command.
+[[nodiscard]] slice without_session(const slice& command);
+
+}  // namespace blixard::sim

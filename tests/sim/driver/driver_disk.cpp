@@ -1,0 +1,197 @@
+// The disk's side of a node: recovery, and what the WAL actor adds to consensus::disk_writer.
+#include <algorithm>
+
+#include "messages/check.hpp"
+#include "messages/generation.hpp"
+#include "runtime/consensus/member/startup.hpp"
+#include "tests/sim/driver/driver.hpp"
+
+namespace blixard::sim {
+namespace {
+
+// As the product: after an error nothing is known about the disk, and the process ends (exit 12).
+template <class T>
+void expect_success(const storage::result<T>& r) {
+  if (!r) throw process_ended{r.error().message};
+}
+
+// As a running node's, where a tenth of the time does as well.
+constexpr consensus::disk_writer::pace disk_pace{.retry_ns = 20 * ms,
+                                                 .snapshot_wanted_ns = 200 * ms};
+
+constexpr consensus::registration::pace registration_pace{.usual_lease_ns = lease_duration_ns,
+                                                          .longest_lease_ns = lease_duration_ns,
+                                                          .register_ns = 200 * ms,
+                                                          .report_ns = 100 * ms};
+
+constexpr std::int64_t copy_patience_ms = 2000;
+
+}  // namespace
+
+void driver::recover() {
+  auto opened = storage::store::open(where_.disk, "/data",
+                                     {.owner = {where_.id, cluster_id{}},
+                                      .segment_bytes = common_.segment_bytes,
+                                      .reserve_bytes = common_.reserve_bytes});
+  expect_success(opened);
+  consensus::disk_writer::listener& hears = *this;
+  disk_ = std::make_unique<consensus::disk_writer>(hears, std::move(opened->disk), disk_pace);
+  auto& found = opened->found;
+  if (found.owner.cluster == cluster_id{})
+    first_start(found);
+  else if (found.owner.cluster != where_.cluster)
+    throw failure("clusters stay apart", "a disk is not of the cluster that it was given to");
+  checks_.recovered(where_.id, found, where_.durable, where_.spoiled);
+  if (found.corrupt) expect_success(disk_->disk().accept_damage());
+  const bool is_whole = !found.corrupt && !found.repair_to;
+  world_.trace("recovered", where_.id, found.last_index.value(), is_whole ? 0 : 1);
+  // What recovery found counts as durable from here on.
+  durable_log& durable = where_.durable;
+  if (!is_whole) durable.remember_lost();
+  durable.hard = found.hard;
+  durable.snap = found.snap.index;
+  durable.untouched();
+  durable.terms.clear();
+  for (const auto& e : found.entries) durable.add(e);
+  state::machine machine;
+  if (!found.snap.empty()) {
+    auto [held, whose] = state_of(found.snap);
+    if (!may_be_one(whose, where_.cluster)) throw half_recovered{};
+    machine = std::move(held);
+  }
+  auto disk = consensus::take_log(found);
+  auto config = common_.core;
+  config.id = where_.id;
+  config.seed = world_.chance().next();
+  config.incarnation = where_.starts;
+  if (!is_whole) config.repair = world_.chance().next() | 1;
+  if (where_.eager) config.election_max_ticks = config.election_min_ticks + 3;
+  if (common_.ranks) config.election_rank = where_.id.value() % 3;
+  // Some do not read by lease themselves; what they promise is the same.
+  if (config.reads == raft::read_mode::lease && where_.id.value() % 3 == 0)
+    config.reads = raft::read_mode::safe;
+  const auto applied = machine.applied_index();
+  consensus::replica::listener& told = *this;
+  state_ =
+      std::make_unique<consensus::replica>(told, std::move(machine), offered(), registration_pace);
+  consensus::duties::listener& asked = *this;
+  duties_ = std::make_unique<consensus::duties>(asked, *state_, copy_patience_ms);
+  if (const auto ok = raft::check_start(config, disk, applied); !ok)
+    throw failure("recovery", ok.error());
+  consensus::surroundings& here = *this;
+  member_ = std::make_unique<consensus::member>(here, member_options(found), config, disk, applied);
+}
+
+consensus::options driver::member_options(storage::recovery& found) const {
+  return {.cluster = where_.cluster,
+          .witness = where_.witness,
+          .tick_ns = tick_ns,
+          .election_ticks = common_.core.election_max_ticks,
+          .voter_patience_ns = 1500 * ms,
+          .transfer_patience_ns = 300 * ms,
+          .notice_every_ns = 100 * ms,
+          .notice_span_ns = 600 * ms,
+          .adaptive_window = common_.adaptive_window,
+          .lease_ns = lease_duration_ns,
+          .lease_margin_ns = lease_margin_ns,
+          .snapshot_entries = common_.snapshot_entries,
+          .snapshot_log_bytes = common_.snapshot_log_bytes,
+          .snapshot_rate = common_.snapshot_rate,
+          .snapshot_retry_ticks = 20,
+          .chunks = common_.chunks,
+          .incoming = std::exchange(found.incoming, std::nullopt),
+          .log = common_.log,
+          .log_marks = raft::log_meter(4, 256),
+          .silent_ns = common_.silent_ns};
+}
+
+// As apps/node/node_disk.cpp: of an id that was a member's nobody knows what its disk had promised.
+void driver::first_start(storage::recovery& found) {
+  const auto ticket = std::exchange(where_.ticket, std::nullopt);
+  if (!ticket) throw not_admitted{};
+  if (ticket->was_member && !has(mutant::empty_disk_votes)) {
+    expect_success(consensus::start_over(disk_->disk(), ticket->term, found.hard));
+    found.repair_to = log_index{1};
+  }
+  expect_success(disk_->disk().set_cluster(where_.cluster));
+}
+
+// As the WAL actor between two writes: whatever has come, then one write for all that was in it.
+void driver::read_mail() {
+  if (writing_) return;
+  std::swap(mail_, reading_);
+  for (auto& mail : reading_) std::visit([this](auto& what) { on_disk(what); }, mail);
+  reading_.clear();
+  write_when_due();
+}
+
+void driver::write_when_due() {
+  const auto now = now_ns();
+  const bool waits = disk_->idle() || disk_->refused();
+  if (waits && now < disk_due_ns_) return;
+  for (const auto& b : disk_->batches()) where_.durable.touch(b);
+  writing_ = disk_->begin(now);
+  if (writing_) world_.wake(where_.id, turn::disk);
+  plan_ahead();
+}
+
+void driver::finish_write() {
+  writing_ = false;
+  disk_->finish(now_ns());
+  plan_ahead();
+}
+
+void driver::plan_ahead() {
+  const auto pause = disk_->pause_ns();
+  disk_due_ns_ = pause == 0 ? UINT64_MAX : now_ns() + pause;
+}
+
+void driver::on_disk(const consensus::keep_chunk& c) {
+  if (!disk_->keep(c)) expect_power();
+}
+
+void driver::on_disk(repaired) {
+  if (disk_->forget_damage()) where_.lost = false;
+}
+
+void driver::settle_disk() { (void)disk_->disk().flush_hint(); }
+
+// ---------------------------------------------------------------- what became of it
+
+void driver::written(const std::vector<consensus::persist_request>& /*what*/, persist_seq last,
+                     bool synced) {
+  if (synced) {
+    for (const auto& b : disk_->batches()) where_.durable.take(b);
+    where_.durable.untouched();
+  }
+  member_->persisted(last);
+}
+
+void driver::space_is(const consensus::disk_space& now, const std::string&) {
+  if (now.full && !disk_full_) world_.trace("no_space", where_.id, newest_write_.value(), 0);
+  disk_full_ = now.full;
+  member_->disk_changed(now);
+}
+
+void driver::file(consensus::snapshot_filing&& filing) {
+  filing_ = std::move(filing);
+  world_.wake(where_.id, turn::filer);
+}
+
+void driver::stored(snapshot&& s) {
+  where_.durable.take_snapshot(s);
+  member_->snapshot_stored(std::move(s));
+}
+
+void driver::not_stored(log_index, const storage::storage_error&) {
+  expect_power();
+  member_->snapshot_stored({});
+}
+
+void driver::failed(const storage::storage_error& why) { throw process_ended{why.message}; }
+
+void driver::expect_power() const {
+  if (!where_.disk.has_power()) throw process_ended{"no power"};
+}
+
+}  // namespace blixard::sim

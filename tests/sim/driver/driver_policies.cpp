@@ -1,0 +1,175 @@
+// Seeds with policies: two of them back up the VMs with disks and the state of the cluster, and a
+// day has two seconds (driver::moment). A node does its run in steps while it has its lease, as
+// runtime/backups/targets/service.cpp does. The owner gives VMs the label and takes it away.
+//
+// One more VM has two copies of its disk, and is moved from node to node. Only the cluster's word
+// about its copies is simulated here; their bytes are in tests/sim/disks.
+#include <string>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/proto.hpp"
+#include "runtime/state/rules/data/policies.hpp"
+#include "runtime/state/rules/data/policy_view.hpp"
+#include "tests/sim/driver/driver.hpp"
+#include "tests/sim/models/policy_model.hpp"
+
+namespace blixard::sim {
+namespace {
+
+constexpr std::uint64_t run_steps_max = 8;
+
+pb::Command policy_at(const std::string& name, std::uint32_t minute) {
+  pb::Command c;
+  c.mutable_policy_create()->set_secrets("secret");
+  auto& policy = *c.mutable_policy_create()->mutable_policy();
+  policy.set_name(name);
+  policy.set_minute(minute);
+  policy.set_zone("UTC");
+  policy.set_url("/" + name);
+  policy.set_with_state(true);
+  policy.mutable_keep()->set_days(1);
+  policy.add_labels()->set_key(backed_up_label);
+  policy.mutable_labels(0)->set_exists(true);
+  return c;
+}
+
+/// What the owner does next; an empty command: nothing.
+pb::Command wish_of_owner(const state::machine& m, dice& chance) {
+  pb::Command c;
+  if (m.policies().target("/near") == nullptr) return policy_at("near", 120);
+  if (m.policies().target("/far") == nullptr) return policy_at("far", 180);
+  const auto vm = m.vm("default", "db" + std::to_string(chance.below(2)));
+  if (!vm) return c;
+  if (!vm->spec().labels().empty() && !chance.one_in(8)) {
+    if (chance.one_in(8)) c.mutable_policy_run()->set_vm(vm->spec().name());
+    return c;
+  }
+  auto& change = *c.mutable_vm_set();
+  change.set_name(vm->spec().name());
+  auto& spec = *(vm->spec().labels().empty() ? change.mutable_spec() : change.mutable_without());
+  spec.add_labels()->set_key(backed_up_label);
+  return c;
+}
+
+pb::Command new_roamer(dice& chance) {
+  pb::Command c;
+  auto& create = *c.mutable_vm_create();
+  create.mutable_spec()->set_name(roamer_name);
+  create.mutable_spec()->set_disk_bytes(1ULL << 20);
+  create.mutable_spec()->set_copies(2);
+  create.mutable_spec()->add_labels()->set_key(backed_up_label);
+  const auto drawn = std::to_string(100'000'000 + chance.below(900'000'000));
+  create.set_uuid("machine" + drawn);
+  create.set_disk_id("disk-of" + drawn);
+  return c;
+}
+
+/// What the guard of a running VM says next about its copies: one falls behind, and catches up.
+pb::Command news_of_copies(const pb::Vm& vm, dice& chance) {
+  pb::Command c;
+  auto& change = *c.mutable_copies_change();
+  change.set_vm(vm.id());
+  change.set_node(vm.node());
+  change.set_generation(vm.copies_generation());
+  change.add_stamped(vm.node());
+  if (is_leaving(vm) || !vm.disks_open()) {
+    change.set_what(is_leaving(vm) ? pb::CopiesChange::CLOSE : pb::CopiesChange::OPEN);
+    return c;
+  }
+  for (const auto& copy : vm.disks(0).copies()) {
+    if (copy.node() == vm.node() || !chance.one_in(is_good(copy) ? 12 : 3)) continue;
+    change.set_what(is_good(copy) ? pb::CopiesChange::OUT : pb::CopiesChange::IN_SYNC);
+    change.set_copy(copy.node());
+    change.add_stamped(copy.node());
+    return c;
+  }
+  return {};
+}
+
+}  // namespace
+
+/// One whose disk is out of reach is deleted after a while.
+void driver::own_roamer() {
+  auto& chance = world_.chance();
+  const auto vm = machine().vm("default", roamer_name);
+  if (!vm) return tell(new_roamer(chance));
+  pb::Command c;
+  if (vm->node() != 0 && vm->move_to() == 0 && chance.one_in(6)) {
+    c.mutable_vm_move()->set_name(roamer_name);
+    c.mutable_vm_move()->set_to(any_ready_node());
+    c.mutable_vm_move()->set_cold(true);
+    tell(c);
+  } else if (vm->node() == 0 && chance.one_in(40)) {
+    c.mutable_vm_action()->set_name(roamer_name);
+    c.mutable_vm_action()->set_action(pb::VM_DELETE);
+    c.mutable_vm_action()->set_now(true);
+    tell(c);
+  }
+}
+
+void driver::look_after_roamer(const pb::Vm& vm) {
+  const bool is_deleted = vm.desired() == pb::DESIRED_DELETED;
+  const bool ends = is_deleted || is_leaving(vm);
+  if (ends) where_.end_vm(vm.id());
+  if (ends ? where_.runs(vm.id()) : !where_.running.contains(vm.id())) return;
+  if (!is_deleted && (ends ? vm.disks_open() : vm.phase() == pb::PHASE_RUNNING)) {
+    if (const auto c = news_of_copies(vm, world_.chance()); c.op_case() != 0) tell(c);
+    return;
+  }
+  pb::Command c;
+  c.mutable_vm_report()->set_node(where_.id.value());
+  auto& one = *c.mutable_vm_report()->add_vms();
+  one.set_vm(vm.id());
+  one.set_generation(vm.generation());
+  one.set_phase(ends ? pb::PHASE_STOPPED : pb::PHASE_RUNNING);
+  one.set_gone(is_deleted);
+  tell(c);
+}
+
+struct driver::run_work {
+  pb::Run run;
+  std::uint64_t steps = 0;  // that are left
+  pb::Command end;
+  pb::Command former_end;  // which comes again late
+};
+
+void driver::work_on_policies() {
+  if (!common_.policy_checks || ticks_ % 5 != 0 || !state_->registration().registered() ||
+      where_.witness || where_.generation != 0 || level() < state::policies_level)
+    return;
+  auto& chance = world_.chance();
+  if (is_leader() && chance.one_in(3))
+    if (const auto c = wish_of_owner(machine(), chance); c.op_case() != 0) tell(c);
+  if (is_leader()) own_roamer();
+  const auto roamer = machine().vm("default", roamer_name);
+  if (roamer && roamer->node() == where_.id.value()) look_after_roamer(*roamer);
+  const auto* given = machine().policies().run_on(where_.id);
+  if (given == nullptr || given->incarnation() != state_->registration().incarnation()) return;
+  if (!run_) run_ = std::make_shared<run_work>();
+  auto& work = *run_;
+  if (work.run.id() != given->id()) {
+    work.run = *given;
+    work.steps = 1 + chance.below(run_steps_max);
+    work.former_end = work.end;
+    auto& end = *work.end.mutable_run_end();
+    end.set_id(given->id());
+    end.set_node(given->node());
+    end.set_error(chance.chance(common_.policies) ? static_cast<std::uint32_t>(errc::internal) : 0);
+  }
+  // A VM that runs on another node gives no snapshot here.
+  const auto vm = machine().vm(vm_id{given->vm_id()});
+  const bool is_left = vm && vm->node() != 0 && vm->node() != given->node();
+  if (work.steps != 0 && (is_left || now_ns() >= where_.lease_end)) {
+    work.steps = 0;
+    work.end.mutable_run_end()->set_error(static_cast<std::uint32_t>(errc::unavailable));
+  }
+  if (work.former_end.has_run_end() && chance.one_in(8)) tell(work.former_end);
+  if (work.steps != 0) {
+    --work.steps;
+    return common_.policy_checks->works(work.run);
+  }
+  work.end.set_time_ms(moment().unix_ms);
+  tell(work.end);
+}
+
+}  // namespace blixard::sim

@@ -1,0 +1,355 @@
+// The state machine's side of a node: applying, reads, snapshots; its VMs and their lease.
+#include <algorithm>
+#include <cstring>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/consensus/controllers/place_command.hpp"
+#include "runtime/consensus/member/startup.hpp"
+#include "runtime/consensus/storage/compression.hpp"
+#include "tests/sim/driver/driver.hpp"
+#include "tests/sim/models/hardware_model.hpp"
+
+namespace blixard::sim {
+namespace {
+
+constexpr std::uint64_t vms_wanted = 2;
+
+slice bytes_of(const google::protobuf::MessageLite& m) {
+  return slice::copy_of(m.SerializeAsString());
+}
+
+}  // namespace
+
+std::shared_ptr<const pb::Node> described(const site& where) {
+  auto n = std::make_shared<pb::Node>();
+  n->set_id(where.id.value());
+  n->set_name("n" + to_string(where.id));
+  n->set_address(where.at.to_string());
+  n->mutable_capacity()->set_vcpus(64);
+  n->mutable_capacity()->set_memory_bytes(1ULL << 40);
+  n->mutable_capacity()->set_disk_bytes(1ULL << 40);
+  n->add_backends(pb::BACKEND_PROCESS);
+  n->set_disk(where.page);
+  n->set_level(where.level);
+  return n;
+}
+
+slice context_of(node_id id) {
+  pb::NodeAddress address;
+  address.set_node(id.value());
+  address.set_address(address_of(id, 0).to_string());
+  return bytes_of(address);
+}
+
+slice without_session(const slice& command) {
+  pb::Command c;
+  if (!c.ParseFromArray(command.data(), static_cast<int>(command.size()))) return command;
+  c.clear_client();
+  c.clear_seq();
+  return bytes_of(c);
+}
+
+// ---------------------------------------------------------------- what is applied
+
+void driver::put(state_mail m) {
+  state_mail_.push_back(std::move(m));
+  if (std::exchange(machine_woken_, true)) return;
+  world_.wake(where_.id, turn::machine);
+}
+
+void driver::run_machine() {
+  machine_woken_ = false;
+  for (auto mails = std::exchange(state_mail_, {}); auto& mail : mails)
+    std::visit([this](auto& what) { on_state(what); }, mail);
+}
+
+void driver::on_state(const conf_state& conf) {
+  const auto view = machine().view();
+  snapshot s{.index = view.index(), .term = view.term(), .conf = conf};
+  s.data = view.encode({where_.cluster, conf});
+  if (common_.packed_snapshots) {
+    storage::packer packed;
+    packed.add(s.data.bytes());
+    s.data = packed.finish();
+  }
+  mail_.emplace_back(std::move(s));
+}
+
+void driver::load(const snapshot& s) {
+  loading_ = s;
+  world_.wake(where_.id, turn::loader);
+}
+
+std::pair<state::machine, cluster_id> state_of(const snapshot& s) {
+  auto loaded = consensus::load_state(s.data);
+  if (!loaded) throw failure("snapshot", loaded.error().message);
+  return {std::move(loaded->machine), loaded->context.cluster};
+}
+
+void driver::finish_load() {
+  auto m = state_of(*std::exchange(loading_, std::nullopt)).first;
+  world_.trace("install", where_.id, m.applied_index().value(), m.digest().low);
+  if (!where_.witness) checks_.applied(where_.id, m.applied_index(), m.digest());
+  duties_->state_replaced();
+  state_->loaded(m);
+}
+
+void driver::entry_applied(const entry& e) {
+  if (where_.witness) return;
+  world_.applied(where_, e, *state_->result().answer, machine());
+  checks_.applied(where_.id, e.index, machine().digest());
+  if (common_.hardware_checks && where_.generation == 0)
+    common_.hardware_checks->applied(e, machine());
+  hear_of_tasks(e);
+  judge_job(e);
+}
+
+void driver::answer(const consensus::origin& to, const entry&, pb::Answer& result) {
+  answer(to, reply_kind::answered, std::make_shared<const pb::Answer>(result));
+}
+
+void driver::new_nodes(std::vector<state::leaseholder>&& holders, consensus::electorate&& voters) {
+  member_->leaseholders(holders);
+  voters.wanted = common_.voters;
+  member_->electorate_is(std::move(voters));
+  note_removals();
+  world_.peers_are(where_, machine());
+  world_.level_is(where_, machine().inventory()->level);
+}
+
+void driver::all_vms(consensus::vm_sync&& all) {
+  where_.said_level = where_.level;
+  assigned_.clear();
+  for (const auto& vm : all.list) assigned_.insert(vm->id());
+  const bool same_life = lease_.incarnation() == all.incarnation && !lease_.has_strangers();
+  const bool still_runs = same_life || now_ns() < where_.lease_end;
+  lease_.usual_is(all.usual_lease_s * std::uint64_t{1000} * ms);
+  lease_.begin(all.incarnation, still_runs);
+  strangers_.clear();
+  if (!still_runs) find_strangers();
+  run_vms();
+}
+
+/// As the product's supervisor judges: what is of the same stay goes on, the rest ends, which takes
+/// a moment.
+void driver::find_strangers() {
+  where_.expire(world_.now());
+  for (const auto vm : where_.frozen) {
+    const auto now = machine().vm(vm_id{vm});
+    const auto placed = assigned_.contains(vm) ? now->placed_index() : 0;
+    if (placed == 0 || where_.runs_of[vm].placed != placed) strangers_.insert(vm);
+  }
+  strangers_end_ns_ = now_ns() + (strangers_.empty() ? 0 : world_.chance().below(50 * ms));
+}
+
+void driver::some_vms(consensus::vm_update&& changed) {
+  for (const auto& one : changed.list)
+    if (one.vm) world_.vm_is(where_, *one.vm);
+  duties_->changed(changed);
+  if (changed.nodes) lease_.usual_is(changed.usual_lease_s * std::uint64_t{1000} * ms);
+  if (!state_->registration().registered()) return;
+  for (const auto& vm : changed.list)
+    if (vm.assigned)
+      assigned_.insert(vm.id);
+    else
+      assigned_.erase(vm.id);
+  run_vms();
+}
+
+void driver::state_applied(log_index index) {
+  world_.trace("applied", where_.id, index.value(), machine().digest().low);
+  member_->applied(index);
+}
+
+// ---------------------------------------------------------------- reads
+
+void driver::evaluate(const consensus::ready_reads& r) {
+  for (const auto& one : r.list) answer_read(one);
+}
+
+void driver::ask_elsewhere(consensus::read_request& r) { answer(r.from, reply_kind::not_applied); }
+
+void driver::answer_read(const consensus::read_request& r) {
+  if (r.from.where == consensus::origin::kind::nobody) return;
+  if (r.from.connection == connection_id{admission_client}) {
+    const node_id id{r.from.request.value() >> 32};
+    const bool known = core().configuration().contains(id) ||
+                       (machine().node(id) != nullptr && !has(mutant::removed_id_is_new));
+    return answer(r.from, reply_kind::answered, nullptr, known);
+  }
+  const auto& key = r.query->body();
+  pb::Query q;
+  q.mutable_kv_get()->set_key(key.data(), key.size());
+  auto a = std::make_shared<pb::Answer>();
+  machine().answer(q, *a);
+  answer(r.from, reply_kind::answered, std::move(a));
+}
+
+// ---------------------------------------------------------------- nodes and VMs
+
+void driver::run_vms() {
+  where_.expire(world_.now());
+  if (!state_->registration().registered()) return;
+  const auto not_ours = [this](std::uint64_t vm) {
+    return !assigned_.contains(vm) && !strangers_.contains(vm);
+  };
+  std::erase_if(where_.running, not_ours);
+  std::erase_if(where_.frozen, not_ours);
+  if (lease_.has_strangers() && now_ns() >= strangers_end_ns_) {
+    for (const auto vm : std::exchange(strangers_, {})) where_.end_vm(vm);
+    lease_.strangers_are_gone();
+  }
+  if (now_ns() >= where_.lease_end) return;
+  for (const auto vm : assigned_) {
+    const auto placed = machine().vm(vm_id{vm})->placed_index();
+    if (where_.running.contains(vm)) where_.runs_of[vm].placed = placed;
+    if (where_.running.contains(vm) || where_.frozen.contains(vm) || !open_disk(vm) || !wakes(vm))
+      continue;
+    where_.runs_of[vm] = {placed, world_.vm_starts(where_, vm)};
+    where_.running.insert(vm);
+    world_.trace("vm_start", where_.id, vm, state_->registration().incarnation());
+  }
+}
+
+consensus::registration::moment driver::moment() const {
+  const auto now = now_ns();
+  const std::uint64_t haste = common_.policy_checks ? 43'200 : 1;  // a day in two seconds
+  return {.now_ns = now,
+          .boottime_ns = now,
+          .unix_ms = static_cast<std::int64_t>(now / ms * haste),
+          .lease_ends_ns = where_.lease_end,
+          .disk_full = disk_full_,
+          .guest_missing = {},
+          .network_reason = {},
+          .network_troubles = {}};
+}
+
+void driver::do_duties() {
+  std::vector<std::uint64_t> vouched;  // witnesses all have today's program
+  for (const node_id id : core().configuration().witnesses) vouched.push_back(id.value());
+  if (has(mutant::absent_know_all))
+    for (const node_id id : core().configuration().voters)
+      if (!world_.is_up(id)) vouched.push_back(id.value());
+  duties_->tick({core().lead(), is_leader(), where_.witness, vouched}, moment());
+}
+
+void driver::propose(consensus::duty why, slice command) {
+  const bool knows = why != consensus::duty::raises_level || where_.level == limits::level;
+  if (knows) send_own(command);
+  if (why == consensus::duty::registers) world_.registers(where_);
+}
+
+/// 0: there is none.
+std::uint64_t driver::any_ready_node() {
+  std::vector<std::uint64_t> ready;
+  machine().inventory()->nodes.for_each([&](const state::node_usage& n) {
+    if (n.facts->state() == pb::NODE_READY) ready.push_back(n.id.value());
+  });
+  return ready.empty() ? 0 : ready[world_.chance().below(ready.size())];
+}
+
+/// The planner's part. As a rule it names any node, so that apply has to check it.
+void driver::place(std::vector<consensus::place_vm>&& vms) {
+  if (common_.as_foreseen) {
+    for (const auto& c : consensus::place_commands(*machine().inventory(), vms))
+      propose_own(bytes_of(c));
+    return;
+  }
+  for (const auto& wanted : vms) {
+    const auto node = any_ready_node();
+    if (node == 0) return;
+    pb::Command c;
+    c.mutable_vm_place()->set_vm(wanted.vm->id());
+    c.mutable_vm_place()->set_generation(wanted.vm->generation());
+    c.mutable_vm_place()->mutable_decision()->set_node(node);
+    propose_own(bytes_of(c));
+  }
+}
+
+void driver::send_own(const slice& command) {
+  if (command.empty()) return;
+  if (is_leader())
+    propose_own(command);
+  else if (core().lead())
+    post(core().lead(), false,
+         frame::make({.kind = frame_kind::command, .cls = priority::normal},
+                     signed_by_this_node(command)));
+}
+
+void driver::ask_for_longer_lease() {
+  const auto command =
+      state_->registration().longer_lease(planned_lease_s, moment(), common_.tasks != 0);
+  if (!command.empty()) lease_.hold_longer();
+  send_own(command);
+  flush();
+}
+
+void driver::say_down(const pb::Node& node) {
+  pb::Command c;
+  c.mutable_node_down()->set_node(node.id());
+  c.mutable_node_down()->set_incarnation(node.incarnation());
+  tell(c);
+  flush();
+}
+
+void driver::set_failover(std::uint32_t seconds) {
+  pb::Command c;
+  c.mutable_cluster_set()->set_failover_after_seconds(seconds);
+  tell(c);
+  flush();
+}
+
+// ---------------------------------------------------------------- leases
+
+void driver::renew_lease() {
+  const auto now = now_ns();
+  if (!lease_.asks(core().lead(), now)) return;
+  if (is_leader())
+    return member_->ask(consensus::lease_request{where_.id, lease_.incarnation(), now});
+  const std::uint64_t words[2] = {lease_.incarnation(), now};
+  post(core().lead(), false,
+       frame::make({.kind = frame_kind::lease, .cls = priority::high},
+                   slice::copy_of(std::as_bytes(std::span{words}))));
+}
+
+void driver::grant(const consensus::lease_request& asked, std::uint64_t lease_ns) {
+  if (lease_ns == 0) return;
+  const std::uint64_t words[3] = {asked.incarnation, asked.sent_ns, lease_ns};
+  const auto body = slice::copy_of(std::as_bytes(std::span{words}));
+  if (asked.node == where_.id) return granted(where_.id, body);
+  post(asked.node, false,
+       frame::make({.kind = frame_kind::lease_grant, .cls = priority::high}, body));
+}
+
+// As the page that the guards watch: it never goes back.
+void driver::granted(node_id from, const slice& body) {
+  std::uint64_t words[3];
+  std::memcpy(words, body.data(), sizeof words);
+  const auto until = lease_.granted({from, words[0], words[1], words[2]}, now_ns());
+  where_.expire(world_.now());
+  if (!until || words[0] < where_.lease_incarnation || *until <= where_.lease_end) return;
+  where_.lease_incarnation = words[0];
+  where_.lease_end = *until;
+  if (now_ns() >= where_.lease_end) return;  // it came too late
+  where_.running.merge(where_.frozen);
+  for (const auto vm : where_.running) world_.vm_goes_on(where_, vm);
+  run_vms();
+}
+
+/// Clients' part: two VMs are wanted.
+void driver::create_vms() {
+  if (!is_leader() || machine().applied_index() < core().commit()) return;
+  for (std::uint64_t i = 0; i < vms_wanted; ++i) {
+    if (machine().vm("default", "vm" + std::to_string(i))) continue;
+    pb::Command c;
+    auto& spec = *c.mutable_vm_create()->mutable_spec();
+    spec.set_name("vm" + std::to_string(i));
+    spec.set_desired(pb::DESIRED_RUNNING);
+    spec.set_backend(pb::BACKEND_PROCESS);
+    spec.mutable_process()->add_argv("/bin/true");
+    c.mutable_vm_create()->mutable_decision()->set_node(any_ready_node());
+    return propose_own(bytes_of(c));
+  }
+}
+
+}  // namespace blixard::sim

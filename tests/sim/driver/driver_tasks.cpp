@@ -1,0 +1,176 @@
+// Seeds with tasks: nodes do jobs and tell the cluster of them by the product's own_tasks, as
+// runtime/images/jobs.cpp has it. Somebody at each node cancels what he sees, drains nodes,
+// and brings their VMs back.
+//
+// A node hears the answer to a command when it applies that, or not at all.
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "messages/proto.hpp"
+#include "runtime/images/local_tasks.hpp"
+#include "runtime/state/core/level.hpp"
+#include "tests/sim/driver/driver.hpp"
+
+namespace blixard::sim {
+namespace {
+
+constexpr std::size_t jobs_at_once = 2;
+constexpr std::uint64_t job_steps = 8;
+constexpr images::own_tasks::timing task_timing{
+    .answer_ns = 100 * ms, .pause_ns = 100 * ms, .slow_ns = 500 * ms};
+
+pb::Who root_on(node_id node) {
+  pb::Who who;
+  who.set_node(node.value());
+  who.set_via(node.value());
+  return who;
+}
+
+pb::TaskItems tasks_in(const state::machine& m, node_id asker) {
+  pb::Query q;
+  q.mutable_task_list();
+  *q.mutable_who() = root_on(asker);
+  return m.answer(q).tasks();
+}
+
+}  // namespace
+
+struct driver::task_work {
+  struct job {
+    pb::Task what;
+    std::uint64_t steps = 0;
+    std::optional<pb::Command> add;  // of its image, once that is proposed
+  };
+
+  task_work(node_id self, std::uint64_t drawn) : tasks(self, drawn, task_timing), chance(drawn) {}
+
+  /// Some make an image of a name that others want, too.
+  void begin_job(node_id self) {
+    job j;
+    j.what.set_vm("job" + std::to_string(chance.next()));
+    j.what.set_kind(chance.one_in(3) ? pb::Task::BACKUP : pb::Task::IMAGE);
+    j.what.set_name(chance.one_in(4) ? "image" + std::to_string(chance.below(8)) : j.what.vm());
+    j.steps = chance.below(job_steps);
+    if (const auto number = tasks.begin(j.what, root_on(self)); number != 0)
+      jobs.emplace(number, j);
+  }
+
+  void end_job(std::uint64_t number, const error& how) {
+    tasks.end(number, how);
+    tasks.forget(number);
+    jobs.erase(number);
+  }
+
+  /// One step of it. Returns what it proposes.
+  std::optional<pb::Command> go_on(std::uint64_t number, node_id self) {
+    auto& j = jobs.at(number);
+    const auto stands = tasks.standing_of(number);
+    if (j.add) return j.add;
+    if (stands.stop) {
+      end_job(number, *stands.stop);
+      return std::nullopt;
+    }
+    if (j.steps < job_steps) {
+      pb::Task::Progress progress;
+      progress.set_done(++j.steps * 10);
+      progress.set_total(job_steps * 10);
+      tasks.progress(number, progress);
+    } else if (j.what.kind() == pb::Task::BACKUP) {
+      end_job(number, make_error(errc::ok, {}));
+      return std::nullopt;
+    } else if (stands.id != 0) {
+      j.add = image_of(j.what, stands.id, self);
+    }
+    return j.add;
+  }
+
+  static pb::Command image_of(const pb::Task& what, std::uint64_t task, node_id self) {
+    pb::Command c;
+    *c.mutable_who() = root_on(self);
+    auto& add = *c.mutable_image_add();
+    add.set_node(self.value());
+    add.set_task(task);
+    add.mutable_image()->set_name(what.name());
+    auto& file = *add.mutable_image()->add_files();
+    file.set_hash(std::string(32, 'h'));
+    file.set_disk(what.vm());
+    file.set_disk_bytes(1);
+    file.set_format("raw");
+    return c;
+  }
+
+  /// What somebody does who sees that state.
+  std::optional<pb::Command> meddle(const state::machine& m, node_id self) {
+    pb::Command c;
+    if (!m.settings().has_moves_at_once() && chance.one_in(2)) {  // fewer than there are VMs
+      c.mutable_cluster_set()->set_moves_at_once(1);
+      return c;
+    }
+    if (chance.one_in(12)) {
+      c.mutable_node_drain()->set_node(self.value());
+      c.mutable_node_drain()->set_drain(!m.node(self)->draining() && !chance.one_in(4));
+      c.mutable_node_drain()->set_back(!chance.one_in(3));
+      return c;
+    }
+    const auto seen = tasks_in(m, self);
+    if (seen.items().empty() || !chance.one_in(3)) return std::nullopt;
+    const auto which = chance.below(static_cast<std::uint64_t>(seen.items_size()));
+    c.set_task_cancel(seen.items(static_cast<int>(which)).id());
+    return c;
+  }
+
+  images::own_tasks tasks;
+  dice chance;
+  std::map<std::uint64_t, job> jobs;  // by number
+  /// The last thing that was said of each, and its bytes.
+  std::map<std::uint64_t, std::pair<images::own_tasks::word, std::string>> said;
+};
+
+void driver::work_on_tasks() {
+  if (common_.tasks == 0 || ticks_ % 5 != 0 || !state_->registration().registered() ||
+      where_.witness || where_.generation != 0 || level() < state::tasks_level)
+    return;
+  if (!tasks_) tasks_ = std::make_shared<task_work>(where_.id, world_.chance().next());
+  auto& work = *tasks_;
+  if (work.jobs.size() < jobs_at_once && work.chance.chance(common_.tasks))
+    work.begin_job(where_.id);
+  if (work.tasks.is_curious())
+    work.tasks.learn(machine().applied_index(), tasks_in(machine(), where_.id));
+  for (auto next = work.jobs.begin(); next != work.jobs.end();) {
+    auto add = work.go_on((next++)->first, where_.id);
+    if (add && has(mutant::image_without_task)) add->mutable_image_add()->clear_task();
+    if (add) tell(*add);
+  }
+  for (auto& word : work.tasks.due(state_->registration().incarnation(), now_ns())) {
+    auto bytes = to_slice(word.command);
+    if (has(mutant::task_begun_twice)) bytes = without_session(bytes);
+    send_own(bytes);
+    const auto number = word.number;
+    work.said[number] = {std::move(word), std::string{bytes.text()}};
+  }
+  if (world_.is_healing() || !work.chance.chance(common_.tasks)) return;
+  if (const auto c = work.meddle(machine(), where_.id)) tell(*c);
+}
+
+void driver::hear_of_tasks(const entry& e) {
+  if (!tasks_ || e.data.empty() || tasks_->chance.one_in(4)) return;
+  auto& work = *tasks_;
+  const auto& answer = *state_->result().answer;
+  std::erase_if(work.said, [&](const auto& each) {
+    const bool is_answer = each.second.second == e.data.text();
+    if (is_answer) work.tasks.answered(each.second.first, answer, now_ns());
+    return is_answer;
+  });
+  pb::Command c;
+  if (e.kind != entry_kind::normal || !parse(c, e.data) || !c.has_image_add()) return;
+  const auto& name = c.image_add().image().files(0).disk();
+  const auto it =
+      std::ranges::find_if(work.jobs, [&](const auto& j) { return j.second.what.vm() == name; });
+  if (it != work.jobs.end())
+    work.end_job(it->first, make_error(static_cast<errc>(answer.error()), {}));
+}
+
+}  // namespace blixard::sim

@@ -1,0 +1,236 @@
+#include "tests/sim/models/permissions_model.hpp"
+
+#include <algorithm>
+
+#include "messages/errc.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/state/tables/machine.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "tests/sim/failure.hpp"
+
+namespace blixard::sim {
+namespace {
+
+using roles = std::map<std::string, pb::Role>;
+
+bool is_at_least(pb::Role role, const roles& has, const std::string& tenant) {
+  return std::ranges::any_of(has, [&](const auto& grant) {
+    return grant.second >= role && (grant.first == "*" || grant.first == tenant);
+  });
+}
+
+bool is_admin_of_each(const roles& has, const roles& tenants) {
+  return std::ranges::all_of(
+      tenants, [&](const auto& grant) { return is_at_least(pb::ROLE_ADMIN, has, grant.first); });
+}
+
+bool says(errc code, const pb::Answer& answer) {
+  return answer.error() == static_cast<std::uint32_t>(code);
+}
+
+bool was_removed(const pb::Who& who, const state::machine& m) {
+  const auto node = m.node(node_id{who.node()});
+  return node && (node->removed() || node->state() == pb::NODE_LEFT);
+}
+
+/// What is the same wherever and whenever it is said.
+std::string gist_of(const pb::Answer& answer) {
+  auto out = "error " + std::to_string(answer.error()) + " at " + std::to_string(answer.index());
+  for (const auto& t : answer.tokens().items()) out += ", host " + std::to_string(t.host());
+  return out;
+}
+
+}  // namespace
+
+void rights_model::fail(const char* check, const std::string& what) const {
+  throw failure(check, "at index " + to_string(read_) + ": " + what);
+}
+
+void rights_model::applied(const entry& e, const pb::Answer& answer, const state::machine& after) {
+  if (e.index <= read_) {
+    const auto first = answers_.find(e.index);
+    if (first != answers_.end() && first->second != gist_of(answer))
+      throw failure("equal answers", gist_of(answer) + ", another node has " + first->second);
+    return;
+  }
+  read_ = e.index;
+  const auto size = static_cast<int>(e.data.size());
+  if (pb::ConfChange change;
+      e.kind == entry_kind::conf && change.ParseFromArray(e.data.data(), size)) {
+    for (const auto& c : change.changes())
+      if (c.op() == pb::CONF_REMOVE)
+        std::erase_if(tokens_, [&](const auto& t) { return t.second.host == c.node(); });
+    return;
+  }
+  pb::Command c;
+  if (!c.ParseFromArray(e.data.data(), size)) return;
+  if (c.has_host_claim()) {
+    claim(c, answer, after);
+  } else if (c.client().starts_with(official)) {
+    if (!is_repeat(c, answer)) judge(c, answer, after);
+  } else {
+    if (says(errc::permission_denied, answer) && !was_removed(c.who(), after))
+      fail("nodes may do all", "a node's own command was refused: " + answer.message());
+    return;
+  }
+  answers_[e.index] = gist_of(answer);
+  compare_tables(after);
+}
+
+void rights_model::answered(const pb::Answer& answer) const {
+  const auto there = answers_.find(log_index{answer.index()});
+  if (there == answers_.end() || there->second != gist_of(answer))
+    throw failure("answers are in the log", "a client has heard " + gist_of(answer));
+}
+
+// ---------------------------------------------------------------- rights
+
+rights_model::roles rights_model::roles_of(const std::string& name) const {
+  if (rows_.contains(name)) return rows_.at(name);
+  return rows_.contains("*") ? rows_.at("*") : roles{{"*", pb::ROLE_ADMIN}};
+}
+
+rights_model::roles rights_model::roles_of(const pb::Who& who, const state::machine& m) const {
+  if (who.node() != 0) return was_removed(who, m) ? roles{} : roles{{"*", pb::ROLE_ADMIN}};
+  if (!who.token().empty() && !tokens_.contains(who.token())) return {};
+  return roles_of(who.name());
+}
+
+bool rights_model::speaks_for(const pb::Who& who, const roles& has, const std::string& name) const {
+  if (is_at_least(pb::ROLE_ADMIN, has, "*")) return true;
+  if (name.empty()) return false;
+  if (name == who.name()) return !has.empty();
+  const auto its = roles_of(name);
+  return !its.empty() && is_admin_of_each(has, its);
+}
+
+bool rights_model::may(const pb::Command& c, const roles& has) const {
+  if (c.has_vm_action()) return is_at_least(pb::ROLE_OPERATOR, has, c.vm_action().tenant());
+  if (c.has_node_drain() || c.has_node_cordon()) return is_at_least(pb::ROLE_OPERATOR, has, "*");
+  if (c.has_token_create()) return speaks_for(c.who(), has, c.token_create().name());
+  if (c.has_token_revoke()) return !has.empty();
+  const auto& set = c.access_set();
+  if (set.forget() || set.tenant().empty()) return is_at_least(pb::ROLE_ADMIN, has, "*");
+  // A first row ends what the name had as anybody.
+  return is_at_least(pb::ROLE_ADMIN, has, set.tenant()) &&
+         (rows_.contains(set.name()) || is_admin_of_each(has, roles_of(set.name())));
+}
+
+bool rights_model::is_repeat(const pb::Command& c, const pb::Answer& answer) {
+  const auto name = c.has_who() ? std::optional{c.who().name()} : std::nullopt;
+  const auto [at, is_new] =
+      operations_.try_emplace({c.client(), c.seq()}, first_time{name, gist_of(answer)});
+  if (is_new) return false;
+  const auto& first = at->second;
+  if (name && first.name && name != first.name) {
+    if (!says(errc::conflict, answer))
+      fail("repeats", "'" + *name + "' repeats a command of '" + *first.name + "', and hears " +
+                          gist_of(answer));
+  } else if (gist_of(answer) != first.answer) {
+    fail("repeats", "a repeat hears " + gist_of(answer) + " instead of " + first.answer);
+  }
+  return true;
+}
+
+void rights_model::judge(const pb::Command& c, const pb::Answer& answer, const state::machine& m) {
+  const auto has = roles_of(c.who(), m);
+  const bool is_allowed = may(c, has);
+  if (is_allowed == says(errc::permission_denied, answer))
+    fail("rights", std::string{is_allowed ? "refused" : "carried out"} + ": command " +
+                       std::to_string(c.op_case()) + " of '" + c.who().name() + "'" +
+                       (c.who().token().empty() ? "" : " with token " + c.who().token()));
+  if (is_allowed) carry_out(c, has);
+}
+
+void rights_model::make_token(const pb::Command& c, const roles& has) {
+  const auto& wanted = c.token_create();
+  const auto id = hex_of(wanted.hash().substr(0, 3));
+  token made{wanted.name(), c.time_ms() + static_cast<std::int64_t>(wanted.lasts_seconds()) * 1000};
+  made.maker = c.who().name();
+  if (c.who().node() == 0) made.first_maker = made.maker;
+  if (const auto with = tokens_.find(c.who().token()); with != tokens_.end() &&
+                                                       with->second.name == made.name &&
+                                                       !is_at_least(pb::ROLE_ADMIN, has, "*")) {
+    made.ends_ms = std::min(made.ends_ms, with->second.ends_ms);
+    made.line = with->second.line;
+    made.first_maker = with->second.first_maker;
+  }
+  made.line.insert(id);
+  tokens_[id] = std::move(made);
+}
+
+/// Whether somebody else would get the role by a token that he has made.
+bool rights_model::gives_to_a_maker(const pb::Command& c) const {
+  const auto& set = c.access_set();
+  const auto lacks_it = [&](const std::string& name) {
+    return !is_at_least(set.role(), roles_of(name), set.tenant());
+  };
+  return set.role() != pb::ROLE_NONE && !set.forget() && lacks_it(set.name()) &&
+         std::ranges::any_of(tokens_, [&](const auto& one) {
+           const auto& t = one.second;
+           return t.name == set.name() && t.ends_ms > c.time_ms() && t.first_maker &&
+                  t.first_maker != t.name && lacks_it(*t.first_maker);
+         });
+}
+
+void rights_model::carry_out(const pb::Command& c, const roles& has) {
+  if (c.has_token_create()) make_token(c, has);
+  if (const auto t = tokens_.find(c.token_revoke());
+      t != tokens_.end() && (speaks_for(c.who(), has, t->second.name) ||
+                             (!c.who().name().empty() && t->second.maker == c.who().name())))
+    std::erase_if(tokens_,
+                  [&](const auto& one) { return one.second.line.contains(c.token_revoke()); });
+  if (c.has_access_set() && gives_to_a_maker(c)) return;
+  if (!c.has_access_set()) return;
+  const auto& set = c.access_set();
+  if (set.forget())
+    rows_.erase(set.name());
+  else if (set.tenant().empty())
+    rows_[set.name()].clear();
+  else if (set.role() != pb::ROLE_NONE)
+    rows_[set.name()][set.tenant()] = set.role();
+  else if (rows_.contains(set.name()))
+    rows_[set.name()].erase(set.tenant());
+}
+
+void rights_model::compare_tables(const state::machine& m) const {
+  const auto known = m.for_doors();
+  std::map<std::string, roles> rows;
+  known.names.for_each([&](const auto& i) {
+    auto& row = rows[i.message->name()];
+    for (const auto& grant : i.message->grants()) row[grant.tenant()] = grant.role();
+  });
+  if (rows != rows_) fail("rights", "the state has other roles than the log gives");
+  const auto is_there = [&](const auto& t) {
+    return known.tokens.find(std::string_view{t.first}) != nullptr;
+  };
+  if (known.tokens.size() != tokens_.size() || !std::ranges::all_of(tokens_, is_there))
+    fail("rights", "the state has other tokens than the log gives");
+}
+
+// ---------------------------------------------------------------- hosts
+
+void rights_model::claim(const pb::Command& c, const pb::Answer& answer, const state::machine& m) {
+  const auto& key = c.host_claim().key();
+  const auto at = tokens_.find(c.host_claim().token());
+  auto* const word = at != tokens_.end() && at->second.name.empty() ? &at->second : nullptr;
+  auto expected = errc::unauthenticated;
+  if (word != nullptr && !word->key.empty())
+    expected = word->key == key ? errc::ok : errc::conflict;
+  else if (word != nullptr && c.time_ms() < word->ends_ms)
+    expected = errc::ok;
+  if (!says(expected, answer))
+    fail("one host per word", "a claim hears " + gist_of(answer) + " instead of error " +
+                                  std::to_string(static_cast<int>(expected)));
+  if (expected != errc::ok) return;
+  const auto id = answer.tokens().items(0).host();
+  if (word->host != 0 && word->host != id)
+    fail("one id per host",
+         "node " + std::to_string(word->host) + " claims again, and is " + std::to_string(id));
+  if (word->host == 0 && (!given_.insert(id).second || m.node(node_id{id})))
+    fail("no id comes again", "a host is given the id " + std::to_string(id));
+  word->key = key;
+  word->host = id;
+}
+
+}  // namespace blixard::sim

@@ -1,0 +1,488 @@
+// Claims about what a node has restic do, and when it ends it. A script stands in for restic; the
+// real one is in tests/integration/stores.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstdlib>
+#include <filesystem>
+#include <set>
+#include <string>
+#include <thread>
+
+#include "runtime/backups/targets/packing.hpp"
+#include "runtime/backups/targets/service.hpp"
+#include "runtime/backups/targets/store.hpp"
+#include "runtime/base/os/process.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "tests/unit/base/temporary_directory.hpp"
+
+namespace blixard::backups {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+
+template <class F>
+bool eventually(F holds) {
+  using namespace std::chrono_literals;
+  const auto until = std::chrono::steady_clock::now() + 60s;
+  while (!holds() && std::chrono::steady_clock::now() < until) std::this_thread::sleep_for(5ms);
+  return holds();
+}
+
+class runs : public testing::Test {
+ protected:
+  runs() {
+    // NOLINTBEGIN(concurrency-mt-unsafe): there is no other thread yet
+    path_ = ::getenv("PATH");
+    ::setenv("PATH", (folder.path() + ":" + path_).c_str(), 1);
+    // NOLINTEND(concurrency-mt-unsafe)
+    work.run.set_id(5);
+    work.run.set_policy("nightly");
+    work.run.set_date(20261226);
+    work.run.set_attempt(1);
+    work.run.set_is_owed(true);
+    work.run.set_url("/b");
+    work.run.mutable_keep()->set_days(2);
+    work.target.set_url("/b");
+    work.target.set_secrets("RESTIC_PASSWORD=hush");
+    work.save_state = [](const std::string& path, const auto&) {
+      return write_file(path, "state", false);
+    };
+    here.folder = folder / "work";
+    restic("");
+  }
+  ~runs() override { ::setenv("PATH", path_.c_str(), 1); }  // NOLINT(concurrency-mt-unsafe)
+
+  /// `cases`: of a shell, on "STORE WORDS". They come before those of a store that is in order.
+  void restic(const std::string& cases) const {
+    const auto script = "#!/bin/sh\ncd " + folder.path() + R"(
+store=${3##*/}; store=${store#0000000000000000}; shift 5
+fail() { echo "Fatal: $1" >&2; exit ${2:-1}; }
+hang() { echo $$ >>pids; exec sleep 600; }
+echo "$store $*" >>calls
+case "$store $*" in
+)" + cases + R"(
+"-"?" snapshots"*) fail "config: no such file or directory" ;;
+*" snapshots"*) cat listed 2>/dev/null || echo '[]' ;;
+*" backup"*) echo '{"message_type":"summary","data_added":3,"snapshot_id":"ee"}' ;;
+*" tag"*) echo "modified tags on 1 snapshots" ;;
+esac
+)";
+    ASSERT_TRUE(write_file(folder / "restic", script, false));
+    ::chmod((folder / "restic").c_str(), 0700);
+    std::filesystem::remove(folder / "calls");
+  }
+
+  void has_old_backups() const {
+    const auto one = [](const char* id, const std::string& tags) {
+      return std::string{R"({"id":")"} + id + R"(","tags":[)" + tags + "]}";
+    };
+    const std::string own = R"("good","policy=nightly",)";
+    ASSERT_TRUE(write_file(folder / "listed",
+                           "[" + one("a1", own + R"("taken=1","date=20261224")") + "," +
+                               one("a2", own + R"("taken=2","date=20261225")") + "," +
+                               one("b1", R"("policy=nightly","taken=3","date=20261225")") + "," +
+                               one("c1", R"("good","policy=other","taken=4","date=20200101")") +
+                               "," + one("d1", R"("by hand")") + "]",
+                           false));
+  }
+
+  [[nodiscard]] pb::RunEnd run() const {
+    return carry_out(
+        work, here, [](auto...) { return true; }, [] { return true; });
+  }
+  [[nodiscard]] std::string calls() const { return read_file(folder / "calls").value_or(""); }
+  [[nodiscard]] std::string pids() const { return read_file(folder / "pids").value_or(""); }
+  [[nodiscard]] bool hangs() const {
+    return pids().ends_with('\n') && process_start_time(std::stoi(pids())).has_value();
+  }
+  [[nodiscard]] backup_target target() const {
+    return parse_target("/b", work.target.secrets()).value();
+  }
+
+  test::temporary_folder folder;
+  assignment work;
+  workplace here;
+
+ private:
+  std::string path_;
+};
+
+TEST_F(runs, forget_by_id_what_their_own_rules_leave_and_what_was_never_checked) {
+  has_old_backups();
+  work.run.set_prunes(true);
+  work.run.set_subset(7);
+  const auto end = run();
+  EXPECT_EQ(end.said(), "");
+  EXPECT_THAT(calls(), testing::EndsWith(",policy=nightly,date=20261226,bytes=5 .\n"
+                                         " check --read-data-subset=7/30\n"
+                                         " tag --add good ee\n forget b1 a1\n prune\n"));
+  EXPECT_TRUE(end.pruned());
+  EXPECT_EQ(end.added_bytes(), 3U);
+  EXPECT_FALSE(std::filesystem::exists(here.folder));
+}
+
+TEST_F(runs, that_were_asked_for_push_out_no_backup_that_was_due) {
+  has_old_backups();
+  work.run.set_is_owed(false);
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(",asked .\n"), testing::EndsWith(" forget b1\n")));
+}
+
+TEST_F(runs, forget_nothing_unless_the_new_backup_is_good) {
+  has_old_backups();
+  for (const auto* failing : {R"(" backup"*) fail "a file could not be read" 3 ;;)",
+                              R"(" check"*) kill -9 $$ ;;)", R"(" tag"*) ;;)"}) {
+    restic(failing);
+    EXPECT_NE(run().error(), 0U) << failing;
+    EXPECT_THAT(calls(), Not(HasSubstr("forget"))) << failing;
+  }
+}
+
+TEST_F(runs, are_good_even_if_older_backups_cannot_be_deleted) {
+  has_old_backups();
+  restic(R"(" forget"*) fail "Access Denied" ;;)");
+  const auto end = run();
+  EXPECT_EQ(end.error(), 0U);
+  EXPECT_THAT(end.warning(), HasSubstr("older backups were not deleted"));
+}
+
+TEST_F(runs, take_a_living_lock_away_only_in_a_later_attempt_which_then_does_not_prune) {
+  has_old_backups();
+  work.run.set_prunes(true);
+  restic(R"(" unlock --remove-all") touch free ;;
+            " check"*) [ -e free ] || fail "repository is already locked" ;;)");
+  EXPECT_EQ(static_cast<errc>(run().error()), errc::conflict);
+  EXPECT_THAT(calls(), Not(HasSubstr("--remove-all")));
+  work.run.set_attempt(2);
+  const auto end = run();
+  EXPECT_EQ(end.said(), "");
+  EXPECT_FALSE(end.pruned());
+  EXPECT_THAT(calls(), Not(HasSubstr("prune")));
+}
+
+TEST_F(runs, free_what_they_have_left_on_a_full_target_and_forget_nothing) {
+  has_old_backups();
+  restic(R"(" backup"*) fail "no space left on device" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("the target /b is full"));
+  EXPECT_THAT(calls(), testing::EndsWith(" .\n prune --max-repack-size=0\n"));
+}
+
+TEST_F(runs, make_no_store_where_the_catalog_is_missing) {
+  restic(R"(*" snapshots"*|"catalog "*) fail "config: no such file or directory" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("the target /b is empty, or not mounted"));
+  EXPECT_THAT(calls(), Not(HasSubstr("init")));
+}
+
+TEST_F(runs, leave_damaged_stores_up_to_a_limit) {
+  restic(R"(" snapshots"*|-[2-7]" snapshots"*) fail "ciphertext verification failed" ;;)");
+  EXPECT_THAT(run().store(), testing::EndsWith("-" + std::to_string(stores_max)));
+  restic(R"(*" snapshots"*) fail "ciphertext verification failed" ;;)");
+  EXPECT_THAT(run().said(), HasSubstr("-8 is damaged"));
+}
+
+TEST_F(runs, leave_a_store_only_when_two_checks_agree) {
+  restic(R"(" check"*) [ -e once ] || { touch once; fail "repository contains errors"; } ;;)");
+  EXPECT_EQ(run().store(), path_of_cluster(0));
+  restic(R"(" check"*) fail "repository contains errors" ;;)");
+  EXPECT_EQ(run().store(), path_of_cluster(0) + "-2");
+}
+
+TEST_F(runs, give_restic_its_secrets_in_no_argument_and_no_variable) {
+  restic(R"(*) cat /proc/$$/cmdline /proc/$$/environ >seen; cat /dev/fd/3 /dev/fd/3; nice ;;)");
+  const auto said = run_restic(target(), "s", {{"version"}}, {}).value();
+  EXPECT_THAT(said, testing::MatchesRegex("hushhush1[0-9]\n"));
+  const auto seen = read_file(folder / "seen").value();
+  EXPECT_THAT(seen, HasSubstr("GOMAXPROCS=1"));
+  EXPECT_THAT(seen, Not(HasSubstr("hush")));
+  EXPECT_THAT(seen, Not(HasSubstr("HOME=")));
+}
+
+TEST_F(runs, never_start_restic_for_s3_without_keys) {
+  const auto said = run_restic(check_target_url("s3://127.0.0.1/b").value(), "s", {{"init"}}, {});
+  EXPECT_EQ(said.error().cause, trouble::keys_refused);
+  EXPECT_EQ(calls(), "");
+}
+
+TEST_F(runs, end_a_restic_that_stands_still_or_tries_in_vain) {
+  restic("*) hang ;;");
+  EXPECT_EQ(run_restic(target(), "s", {{"check"}, std::chrono::seconds{0}}, {}).error().cause,
+            trouble::stalled);
+  restic("*) echo 'retrying after 1s: read-only file system' >&2; hang ;;");
+  EXPECT_EQ(run().said(), "the target /b is read-only");
+}
+
+TEST_F(runs, keep_their_restic_as_long_as_the_lease_is_renewed) {
+  restic("*) sleep 3; echo done ;;");
+  const restic_options options{.lease_left = [] { return std::chrono::milliseconds{2900}; }};
+  EXPECT_EQ(run_restic(target(), "s", {{"prune"}}, options).value_or(""), "done\n");
+}
+
+TEST_F(runs, lose_their_restic_with_the_lease_also_while_the_node_stands_still) {
+  restic("*) hang ;;");
+  bool is_told = false;  // that the lease ends
+  bool has_died = false;
+  restic_options options;
+  options.lease_left = [&] {
+    is_told = hangs();
+    return std::chrono::milliseconds{is_told ? 100 : 600'000};
+  };
+  options.goes_on = [&] {  // the node stands still in here
+    if (is_told) has_died = eventually([this] { return !hangs(); });
+    return !is_told;
+  };
+  EXPECT_FALSE(run_restic(target(), "s", {{"prune"}}, options));
+  EXPECT_TRUE(has_died);
+}
+
+TEST_F(runs, keep_nothing_of_a_file_that_came_in_part_or_is_too_large) {
+  const store from{target(), "s"};
+  restic("*) echo half; fail 'ciphertext verification failed' ;;");
+  EXPECT_EQ(from.dump("a1", "disk.qcow2", folder / "disk").error().cause, trouble::damaged);
+  EXPECT_FALSE(std::filesystem::exists(folder / "disk"));
+  restic("*) echo four ;;");
+  EXPECT_TRUE(from.dump("a1", "disk.qcow2", folder / "disk", 5));
+  EXPECT_FALSE(from.dump("a1", "disk.qcow2", folder / "disk", 4));
+}
+
+TEST_F(runs, lose_neither_data_nor_their_store_when_its_only_backup_is_deleted) {
+  const auto path = path_of_vm(0, "default", "web", 7);
+  const auto entry = [&](const std::string& more) {
+    return R"({"id":"c1","tags":["cluster=0","store=)" + path + "\"," + more + "]}";
+  };
+  restic(R"("catalog snapshots"*) cat catalog ;;)");
+  ASSERT_TRUE(write_file(
+      folder / "catalog",
+      "[" + entry(R"("since=1","used")") + "," + entry(R"("since=2","emptied")") + "]", false));
+  ASSERT_TRUE(write_file(folder / "listed", R"([{"id":"a1","tags":["taken=3"]}])", false));
+  pb::StoreErrand errand;
+  errand.mutable_remove()->set_vm("web");
+  errand.mutable_remove()->set_all(true);
+  std::size_t deleted = 0;
+  errand_facts facts;
+  facts.targets = {work.target};
+  facts.vm_id = 7;
+  facts.on_deleted = [&](const auto& gone) { deleted += gone.size(); };
+  ASSERT_TRUE(do_errand(errand, facts, {}));  // it is found, whatever the catalog says
+  EXPECT_EQ(deleted, 1U);
+  EXPECT_THAT(calls(), testing::EndsWith(" forget a1\n"));
+
+  facts.vm_id = 0;  // no run will come
+  ASSERT_TRUE(do_errand(errand, facts, {}));
+  EXPECT_THAT(calls(), testing::AllOf(HasSubstr(" prune\n"), testing::EndsWith("--tag emptied\n")));
+}
+
+TEST_F(runs, of_errands_are_bounded_and_each_is_its_askers) {
+  restic("*) hang ;;");
+  errands all;
+  pb::StoreErrand errand;
+  *errand.mutable_target() = work.target;
+  errand.mutable_list();
+  for (std::uint64_t id = 1; id <= errands::at_once; ++id) {
+    errand.set_id(id);
+    EXPECT_FALSE(all.ask(errand, "alice", {}).value().ended());
+  }
+  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::overloaded);
+  errand.set_again(true);
+  EXPECT_TRUE(all.ask(errand, "alice", {}));
+  EXPECT_EQ(all.ask(errand, "bob", {}).error().code, errc::invalid_state);
+}
+
+TEST_F(runs, of_errands_that_have_ended_are_forgotten_oldest_first) {
+  errands all;
+  pb::StoreErrand errand;
+  errand.mutable_list();
+  for (std::uint64_t id = 0; id <= errands::known_max; ++id) {
+    errand.set_id(id);
+    ASSERT_TRUE(eventually([&] { return all.ask(errand, "alice", {}).value().ended(); }));
+  }
+  errand.set_again(true);
+  errand.set_id(1);
+  EXPECT_TRUE(all.ask(errand, "alice", {}));
+  errand.set_id(0);
+  EXPECT_FALSE(all.ask(errand, "alice", {}));
+}
+
+// ---------------------------------------------------------------- disks that have not changed
+
+constexpr std::size_t block = 65'536;
+
+TEST(fingerprint, is_of_the_bytes_and_their_places_and_not_of_the_holes) {
+  const test::temporary_folder folder;
+  const auto print = [&](const std::string& bytes, std::size_t size) {
+    EXPECT_TRUE(write_file(folder / "raw", bytes, false));
+    std::filesystem::resize_file(folder / "raw", size);
+    return fingerprint_of(folder / "raw", {}).value();
+  };
+  const std::string zeroes(block, '\0');
+  const auto size = 4 * block + 512;
+  EXPECT_EQ(print("a", size), print("a" + zeroes + zeroes, size));
+  const std::set all{print("", size),           print("a", size),
+                     print("b", size),          print("a", size + 512),
+                     print(zeroes + "a", size), print(std::string(size - 1, '\0') + "a", size)};
+  EXPECT_EQ(all.size(), 6U);
+  EXPECT_EQ(fingerprint_of(folder / "raw", [] { return false; }).error().code, errc::cancelled);
+}
+
+/// Runs of a VM whose last good backup, a2, has the disk "same". Each `restic backup` notes what
+/// the disk's file begins with.
+class vm_runs : public runs {
+ protected:
+  void SetUp() override {
+    if (find_program("qemu-img").empty()) GTEST_SKIP() << "qemu-img is not installed";
+    work.run.set_vm_id(7);
+    here.path_of = [this](const pb::ImageFile&) { return folder / "snapshot"; };
+    here.has_room_for = [](const std::string&) { return checked{}; };
+    here.do_job = [this](const auto&...) {
+      EXPECT_TRUE(write_file(folder / "snapshot", disk, false));
+      pb::Image image;
+      image.mutable_source()->set_vm_id(7);
+      image.add_files();
+      return image;
+    };
+    ASSERT_TRUE(write_file(folder / "snapshot", disk, false));
+    has_disk = "disk=:" + hex_of(fingerprint_of(folder / "snapshot", {}).value()) + ":4096:2";
+    lists(R"("good","taken=3")");
+  }
+  void lists(const std::string& tags) const {
+    ASSERT_TRUE(write_file(folder / "listed",
+                           R"([{"id":"a2","tags":[")" + has_disk + "\"," + tags + "]}]", false));
+  }
+  /// `with_parent`: what `restic backup` does then. `more`: other cases.
+  void restic_that(const std::string& with_parent, const std::string& more = "") const {
+    const std::string note =
+        R"(echo $store $(head -c3 work/files/disk.qcow2 | tr '\0' 0) >>stored;)";
+    restic(R"(*"-2 snapshots"*) fail "config: no such file or directory" ;; "catalog "*) ;;
+              *" --parent a2 "*) )" +
+           note + with_parent + R"( ;;
+              *" --force "*) )" +
+           note + summary("ee", 0) + ";;" + more);
+    std::filesystem::remove(folder / "stored");
+  }
+  static std::string summary(const std::string& id, int unread) {
+    return R"(echo '{"message_type":"summary","snapshot_id":")" + id + R"(","files_unmodified":)" +
+           std::to_string(unread) + "}'";
+  }
+  [[nodiscard]] std::string stored() const { return read_file(folder / "stored").value_or(""); }
+
+  std::string disk = "same";
+  std::string has_disk;  // its tag
+};
+
+TEST_F(vm_runs, neither_pack_nor_store_a_disk_that_the_last_good_backup_has) {
+  restic_that(summary("ee", 1));
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n"));
+  EXPECT_THAT(calls(), HasSubstr(has_disk + " .\n")) << "for the next run";
+}
+
+TEST_F(vm_runs, read_a_disk_that_differs_or_whose_backup_is_unchecked_or_from_the_future) {
+  for (const std::string tags : {R"("taken=3")", R"("good","taken=99999999999999")", ""}) {
+    lists(tags.empty() ? R"("good","taken=3")" : tags);
+    if (tags.empty()) disk = "samf";
+    restic_that(summary("ee", 1));
+    EXPECT_EQ(run().said(), "");
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* QFI\n")) << tags;
+    EXPECT_THAT(calls(), Not(HasSubstr("--parent"))) << tags;
+  }
+}
+
+TEST_F(vm_runs, need_room_for_a_second_copy_only_of_a_disk_that_has_changed) {
+  here.has_room_for = [](const std::string&) -> checked {
+    return tl::unexpected(make_error(errc::disk_full, "no space"));
+  };
+  restic_that(summary("ee", 1));
+  EXPECT_EQ(run().said(), "");
+  disk = "other";
+  EXPECT_EQ(run().said(), "no space");
+  EXPECT_FALSE(std::filesystem::exists(here.folder));
+}
+
+TEST_F(vm_runs, store_all_again_if_restic_may_have_read_a_stand_in) {
+  const auto its_store = path_of_vm(0, "", "", 7).substr(1);
+  for (const auto& does : {std::string{"fail 'a file could not be read' 3"}, summary("dd", 0)}) {
+    lists(R"("good","taken=3")");
+    restic_that(R"(echo '[{"id":"dd","tags":["taken=9"]}]' >listed;)" + does);
+    EXPECT_EQ(run().said(), "");
+    EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]* QFI\n"));
+    EXPECT_THAT(calls(), testing::EndsWith(" tag --add good ee\n" + its_store + " forget dd\n"));
+  }
+}
+
+TEST_F(vm_runs, give_a_new_store_the_disk_itself) {
+  restic_that(summary("dd", 1),
+              R"(*"-2 check"*) ;; *" check"*) fail "repository contains errors" ;;)");
+  EXPECT_EQ(run().said(), "");
+  EXPECT_THAT(stored(), testing::MatchesRegex("[^ ]* 000\n[^ ]*-2 QFI\n"));
+}
+
+/// A service whose restic hangs in the middle of a run.
+class served : public runs {
+ protected:
+  void SetUp() override {
+    restic(R"(" check"*) hang ;;)");
+    node.start(0);
+    ASSERT_TRUE(node.hear(5, false));
+    node.begin(work);
+    ASSERT_TRUE(eventually([this] { return hangs(); }));
+  }
+  [[nodiscard]] service::settings settings() {
+    service::settings s;
+    s.here = here;
+    s.propose = [this](const pb::Command& c) {
+      if (!c.has_run_end()) return;
+      code = static_cast<errc>(c.run_end().error());
+      is_overdue = c.run_end().overdue();
+      ++ends;
+    };
+    s.here.lease_left = [this] { return std::chrono::minutes{has_lease ? 10 : 0}; };
+    s.log = [](const char*, const std::string&) {};
+    s.say_again = std::chrono::milliseconds{5};
+    return s;
+  }
+
+  std::atomic<bool> has_lease{true};
+  std::atomic<errc> code{errc::ok};
+  std::atomic<bool> is_overdue{false};
+  std::atomic<int> ends{0};
+  service node{settings()};
+};
+
+TEST_F(served, restic_is_killed_when_the_lease_ends_and_that_is_said_again_and_again) {
+  has_lease = false;
+  ASSERT_TRUE(eventually([this] { return ends >= 3; }));
+  EXPECT_EQ(code, errc::unavailable);
+  EXPECT_FALSE(hangs());
+}
+
+TEST_F(served, a_cancelled_run_ends_only_when_its_restic_is_dead) {
+  EXPECT_FALSE(node.hear(5, true));
+  ASSERT_TRUE(eventually([this] { return ends > 0; }));
+  EXPECT_EQ(code, errc::cancelled);
+  EXPECT_FALSE(is_overdue);
+  EXPECT_FALSE(hangs());
+}
+
+TEST_F(served, a_run_is_ended_at_its_time_limit) {
+  work.run.set_id(6);
+  work.run.set_limit_seconds(1);
+  ASSERT_TRUE(node.hear(6, false));
+  node.begin(work);
+  ASSERT_TRUE(eventually([this] { return ends > 0; }));
+  EXPECT_TRUE(is_overdue);
+}
+
+TEST_F(served, a_run_that_the_state_has_lost_is_killed_without_a_word) {
+  EXPECT_FALSE(node.hear(0, false));
+  EXPECT_TRUE(eventually([this] { return !hangs(); }));
+  node.stop();
+  EXPECT_EQ(ends, 0);
+}
+
+}  // namespace
+}  // namespace blixard::backups

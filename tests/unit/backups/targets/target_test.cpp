@@ -1,0 +1,139 @@
+// Claims about the names and secrets of targets, and about what restic's words mean.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "runtime/backups/targets/catalog.hpp"
+#include "runtime/backups/targets/restic.hpp"
+#include "runtime/backups/targets/restic_errors.hpp"
+#include "runtime/base/text/backup_target.hpp"
+
+namespace blixard::backups {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+
+std::string refusal(std::string_view url, const std::string& secrets) {
+  const auto target = parse_target(url, secrets);
+  return target ? "taken" : target.error().message + "; " + target.error().hint;
+}
+
+TEST(target, is_named_to_restic_in_its_own_way) {
+  for (const auto& [url, repository] : std::vector<std::pair<const char*, const char*>>{
+           {"/mnt/b/", "/mnt/b/a/web.1"},
+           {"s3://s3.example:9000/bucket/dir", "s3:https://s3.example:9000/bucket/dir/a/web.1"},
+           {"s3+http://[::1]/bucket", "s3:http://[::1]/bucket/a/web.1"},
+           {"sftp://me@nas:2222/srv", "sftp://me@nas:2222//srv/a/web.1"}})
+    EXPECT_EQ(repository_of(check_target_url(url).value(), "a/web.1"), repository);
+}
+
+TEST(target, with_a_name_that_could_mean_something_else_is_refused) {
+  for (const auto* url : {"", "/", "backups", "rest:http://host/", "s3://host", "s3:///bucket",
+                          "s3://host:0/b", "sftp://host/dir", "sftp://me@-oProxyCommand/dir",
+                          "sftp://-me@host/dir", "sftp://me@ho'st/dir", "/a/../b", "/a//b", "/a b"})
+    EXPECT_FALSE(check_target_url(url)) << url;
+  EXPECT_TRUE(check_target_url("/" + std::string(target_url_max_bytes - 1, 'a')));
+  EXPECT_FALSE(check_target_url("/" + std::string(target_url_max_bytes, 'a')));
+}
+
+TEST(target, takes_secrets_as_other_tools_write_them) {
+  const auto t = parse_target("sftp://me@nas/srv",
+                              "# nightly\r\nexport RESTIC_PASSWORD='two words'\r\n\n"
+                              "-----BEGIN OPENSSH PRIVATE KEY-----\nabc\n"
+                              "-----END OPENSSH PRIVATE KEY-----\n[10.0.0.9]:22 ssh-ed25519 AAAA")
+                     .value();
+  EXPECT_EQ(t.passphrase, "two words");
+  EXPECT_EQ(t.ssh_key,
+            "-----BEGIN OPENSSH PRIVATE KEY-----\nabc\n-----END OPENSSH PRIVATE KEY-----\n");
+  EXPECT_EQ(t.known_hosts, "* ssh-ed25519 AAAA\n");
+}
+
+TEST(target, never_takes_a_comment_or_the_next_line_for_a_part_of_the_passphrase) {
+  EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD=a#b\r# old\r")->passphrase, "a#b");
+  EXPECT_EQ(parse_target("/t", "RESTIC_PASSWORD='a #b'")->passphrase, "a #b");
+  for (const auto* text : {"\r\nRESTIC_PASSWORD=a # old", "\nRESTIC_PASSWORD='a' # old"})
+    EXPECT_EQ(parse_target("/t", text).error().message,
+              "line 2 of the secrets has a # behind its value");
+}
+
+TEST(target, says_which_secret_is_missing_and_repeats_none) {
+  const std::string pass = "RESTIC_PASSWORD=hush\n";
+  const std::string key = "-----BEGIN PRIVATE KEY-----\nhush\n";
+  for (const auto& [said, cause] : std::vector<std::pair<std::string, const char*>>{
+           {refusal("/b", ""), "no passphrase"},
+           {refusal("/b", "#\nhush\n"), "line 2 of the secrets"},
+           {refusal("/b", pass + std::string(target_secrets_max_bytes, '\n')), "more than 16K"},
+           {refusal("s3://me:hush@host/b", pass), "has a password"},
+           {refusal("s3://host/b", pass + "AWS_ACCESS_KEY_ID=hush"), "no keys for S3"},
+           {refusal("s3://host/b", pass + "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=`hush"),
+            "cannot be passed on"},
+           {refusal("sftp://me@nas/b", pass), "no private key"},
+           {refusal("sftp://me@nas/b", pass + key), "no END line"},
+           {refusal("sftp://me@nas:23/b", pass + key + "-----END PRIVATE KEY-----"),
+            "ssh-keyscan -p 23 nas >> FILE"}}) {
+    EXPECT_THAT(said, HasSubstr(cause));
+    EXPECT_THAT(said, Not(HasSubstr("hush")));
+  }
+}
+
+TEST(trouble, is_what_kept_restic_from_a_store_and_not_its_guess) {
+  const std::string opens = "Fatal: unable to open config file: ";
+  const std::string guess = "\nIs there a repository at the following location?\n/b\n";
+  for (const auto& [said, cause] : std::vector<std::pair<std::string, trouble>>{
+           {opens + "stat /b/config: no such file or directory" + guess, trouble::no_store},
+           {opens + "stat /b/config: permission denied" + guess, trouble::denied},
+           {opens + "stat /b/config: input/output error" + guess, trouble::other},
+           {opens + "Stat: Get \"x\": dial tcp: connection refused" + guess, trouble::unreachable},
+           {"Load(<data/1>): connection lost\nFatal: repository contains errors\n",
+            trouble::unreachable},
+           {"pack 12: does not exist\nFatal: repository contains errors\n", trouble::damaged},
+           {"write /tmp/restic-temp-pack-1: no space left on device", trouble::other},
+           {"", trouble::other}})
+    EXPECT_EQ(diagnose(said).cause, cause) << said;
+}
+
+TEST(trouble, that_is_not_known_is_quoted_without_secrets_and_escapes) {
+  const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
+  EXPECT_EQ(
+      failure_of(diagnose("a\nFatal: \x1b[2Jhush is odd\nsee the manual\n"), target, "s").message,
+      "restic failed on /b/s: [2J*** is odd");
+  EXPECT_LT(failure_of(diagnose(std::string(9000, 'x')), target, "s").message.size(), 300U);
+}
+
+TEST(trouble, blames_a_backup_only_for_what_is_damaged_or_missing) {
+  const auto target = parse_target("/b", "RESTIC_PASSWORD=hush").value();
+  const auto blames = [&](std::string_view said) {
+    return blames_backup(failure_of(diagnose(said), target, "s"));
+  };
+  EXPECT_TRUE(blames("Fatal: ciphertext verification failed"));
+  EXPECT_TRUE(blames("cannot dump file: path \"/disk.qcow2\" not found in snapshot"));
+  EXPECT_TRUE(blames("cannot dump file: open /b/s/data/e4/e4e6: no such file or directory"));
+  EXPECT_FALSE(blames("it was killed, by another process or for lack of memory"));
+  EXPECT_FALSE(blames("Fatal: List: 503 Service Unavailable"));
+  EXPECT_FALSE(blames("Fatal: stat /b/s/config: no such file or directory"));
+  EXPECT_FALSE(blames("dial tcp 127.0.0.1:9: connect: connection refused"));
+}
+
+TEST(find_backup, takes_the_newest_good_one_of_a_time) {
+  std::vector<pb::StoredBackup> all(3);
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    all[i].set_taken_ms(static_cast<std::int64_t>(i + 1) * 3'600'000);
+    all[i].set_good(i < 2);
+  }
+  EXPECT_EQ(find_backup(all, "").value().taken_ms(), 7'200'000);
+  EXPECT_EQ(find_backup(all, "1970-01-01T01").value().taken_ms(), 3'600'000);
+  EXPECT_EQ(find_backup(all, "1970-01-01 03:00:00Z").error().code, errc::not_found);
+}
+
+TEST(path_of_vm, differs_between_clusters_and_between_vms_of_one_name) {
+  EXPECT_THAT(path_of_vm(1, "acme", "web", 7), testing::MatchesRegex("acme/web\\.[0-9a-f]{8}"));
+  EXPECT_NE(path_of_vm(1, "acme", "web", 7), path_of_vm(2, "acme", "web", 7));
+  EXPECT_NE(path_of_vm(1, "acme", "web", 7), path_of_vm(1, "acme", "web", 8));
+}
+
+}  // namespace
+}  // namespace blixard::backups

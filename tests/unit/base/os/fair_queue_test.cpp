@@ -1,0 +1,26 @@
+#include "runtime/base/os/fair_queue.hpp"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+namespace blixard {
+namespace {
+
+TEST(fair_queue, one_owner_leaves_room_for_others_and_they_take_turns) {
+  fair_queue<char> queue(3, 5);
+  for (const char item : {'1', '2', '3'}) queue.push("ann", item);
+  EXPECT_FALSE(queue.has_room("ann"));
+  for (const char item : {'x', 'y'}) {
+    ASSERT_TRUE(queue.has_room("bob"));
+    queue.push("bob", item);
+  }
+  EXPECT_FALSE(queue.has_room("eve"));
+  std::string order;
+  while (!queue.empty()) order += queue.pop();
+  EXPECT_EQ(order, "1x2y3");
+  EXPECT_TRUE(queue.has_room("ann"));
+}
+
+}  // namespace
+}  // namespace blixard

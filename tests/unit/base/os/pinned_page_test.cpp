@@ -1,0 +1,54 @@
+// Claims about mapped pages whose file fails them.
+#include "runtime/base/os/pinned_page.hpp"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <csignal>
+
+#include "messages/unique_fd.hpp"
+
+namespace blixard {
+namespace {
+
+/// A page of a file that is cut off behind it: each access is a SIGBUS, as a store is on a full
+/// disk that copies on write.
+struct lost_page {
+  lost_page() {
+    char name[] = "/tmp/blixard-page-XXXXXX";
+    const unique_fd fd{::mkstemp(name)};
+    ::unlink(name);
+    write_in_place(fd.get());
+    EXPECT_EQ(::posix_fallocate(fd.get(), 0, steady_page_bytes), 0);
+    memory = static_cast<char*>(
+        ::mmap(nullptr, steady_page_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd.get(), 0));
+    memory[0] = 'a';
+    EXPECT_EQ(::ftruncate(fd.get(), 0), 0);
+  }
+  ~lost_page() { ::munmap(const_cast<char*>(memory), steady_page_bytes); }
+  volatile char* memory;
+};
+
+TEST(steady_page, goes_on_in_memory_where_its_file_fails) {
+  const lost_page p;
+  survive_lost_page(const_cast<char*>(p.memory));
+  EXPECT_FALSE(is_lost(const_cast<char*>(p.memory)));
+  p.memory[7] = 'b';
+  p.memory[8] = 'c';
+  EXPECT_TRUE(is_lost(const_cast<char*>(p.memory)));
+  EXPECT_EQ(p.memory[7], 'b');
+  EXPECT_EQ(p.memory[8], 'c');
+  forget_page(const_cast<char*>(p.memory));
+}
+
+TEST(steady_page, is_told_from_what_is_lost_elsewhere) {
+  const lost_page watched;
+  const lost_page other;
+  survive_lost_page(const_cast<char*>(watched.memory));
+  EXPECT_EXIT(other.memory[0] = 'b', testing::KilledBySignal(SIGBUS), "");
+  forget_page(const_cast<char*>(watched.memory));
+}
+
+}  // namespace
+}  // namespace blixard

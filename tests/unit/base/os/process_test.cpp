@@ -1,0 +1,155 @@
+// Claims about programs that are run to their end, and about processes that are told from later
+// ones.
+#include "runtime/base/os/process.hpp"
+
+#include <gtest/gtest.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "tests/unit/base/temporary_directory.hpp"
+
+namespace blixard {
+namespace {
+
+using namespace std::chrono_literals;
+
+program_result shell(const std::string& script, const program_options& how = {}) {
+  return run_program({"sh", "-c", script}, how);
+}
+
+TEST(program, gives_what_it_said_and_how_it_ended) {
+  const auto r = shell("echo out; echo err >&2; exit 3");
+  EXPECT_EQ(r.output, "out\nerr\n");
+  EXPECT_EQ(r.exit_code, 3);
+  EXPECT_FALSE(r.ok());
+  EXPECT_TRUE(shell("exit 0").ok());
+}
+
+TEST(program, reads_what_it_is_given) {
+  const std::string much(1'000'000, 'x');
+  EXPECT_EQ(run_program({"/usr/bin/env", "cat"}, {.input = much}).output, much);
+  EXPECT_EQ(shell("cat").output, "") << "nothing to read is an end, not a wait";
+}
+
+TEST(program, that_is_not_installed_is_missing) {
+  const auto r = run_program({"blixard-no-such-program"});
+  EXPECT_TRUE(r.is_missing);
+  EXPECT_EQ(r.exit_code, -1);
+  EXPECT_FALSE(shell("exit 127").is_missing);
+  EXPECT_EQ(find_program("blixard-no-such-program"), "");
+  EXPECT_EQ(find_program(""), "") << "a folder is no program";
+  EXPECT_TRUE(find_program("sh").ends_with("/sh"));
+}
+
+TEST(program, is_killed_when_its_time_is_up) {
+  const auto r = shell("echo begun; exec sleep 1000", {.limit = 300ms});
+  EXPECT_EQ(r.exit_code, -1);
+  EXPECT_FALSE(shell("exec >&- 2>&-; exec sleep 1000", {.limit = 100ms}).ok())
+      << "also a silent one";
+}
+
+TEST(program, that_has_failed_has_a_reason_also_without_a_word) {
+  EXPECT_EQ(shell("echo first; echo no such table; exit 1").reason(), "no such table");
+  EXPECT_EQ(shell("exit 3").reason(), "it exited with code 3 and printed nothing");
+  EXPECT_EQ(shell("exec sleep 1000", {.limit = 1s}).reason(),
+            "it was killed after 1 s: it took too long");
+  EXPECT_EQ(shell("echo half; exec sleep 1000", {.limit = 1s}).reason(),
+            "it was killed after 1 s: it took too long; it said: half");
+  EXPECT_EQ(shell("kill -KILL $$").reason(),
+            "it was killed, by another process or because the host ran out of memory");
+  EXPECT_EQ(shell("kill -TERM $$").reason(), "signal 15 terminated it");
+  EXPECT_EQ(run_program({"blixard-no-such-program"}).reason(), "it is not installed");
+}
+
+TEST(program, is_killed_once_it_has_said_enough) {
+  const auto r = shell("echo it is up; exec sleep 1000", {.limit = 0ms, .enough = "is up"});
+  EXPECT_EQ(r.output, "it is up\n");
+  EXPECT_EQ(r.exit_code, -1);
+}
+
+TEST(program, that_says_too_much_is_no_success_and_its_last_words_are_kept) {
+  const auto r = shell("head -c 3000000 /dev/zero; echo; echo the end", {.output_max_bytes = 1000});
+  EXPECT_EQ(r.exit_code, 0);
+  EXPECT_TRUE(r.is_cut);
+  EXPECT_FALSE(r.ok());
+  EXPECT_EQ(r.output.size(), 1000U);
+  EXPECT_EQ(r.last_line(), "the end");
+}
+
+TEST(program, may_say_only_what_went_wrong) {
+  EXPECT_EQ(shell("echo out; echo err >&2", {.errors_only = true}).output, "err\n");
+}
+
+TEST(program, is_told_to_end_and_may_tidy_up) {
+  const test::temporary_folder dir;
+  const auto ready = dir / "ready";
+  const auto r =
+      shell("trap 'echo told; exit 4' TERM; : >" + ready + "; while :; do sleep 0.05; done",
+            {.limit = 0ms, .goes_on = [&] { return !std::filesystem::exists(ready); }});
+  EXPECT_EQ(r.output, "told\n");
+  EXPECT_EQ(r.exit_code, 4);
+}
+
+TEST(program, is_not_waited_for_in_the_background) {
+  const auto r = shell("sleep 1000 & echo $!", {.limit = 0ms});
+  EXPECT_TRUE(r.ok());
+  const auto left = static_cast<pid_t>(std::stol(r.output));
+  EXPECT_TRUE(process_start_time(left)) << "it has our output open and lives";
+  ::kill(left, SIGKILL);
+}
+
+TEST(program, speaks_english_in_utf_8) {
+  ::setenv("LANGUAGE", "de", 1);
+  ::setenv("LC_ALL", "de_DE.UTF-8", 1);
+  EXPECT_EQ(shell("echo $LC_ALL:$LANGUAGE").output, "C.UTF-8:\n");
+  ::unsetenv("LANGUAGE");
+  ::unsetenv("LC_ALL");
+}
+
+TEST(program, has_the_signals_of_a_fresh_process) {
+  sigset_t set;
+  sigset_t before;
+  sigemptyset(&set);
+  sigaddset(&set, SIGTERM);
+  ::pthread_sigmask(SIG_BLOCK, &set, &before);
+  EXPECT_EQ(shell("kill -TERM $$; echo survived").output, "");
+  ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+TEST(program, last_line_is_the_last_that_says_something) {
+  const auto last = [](const std::string& output) {
+    return program_result{.output = output}.last_line();
+  };
+  EXPECT_EQ(last(""), "");
+  EXPECT_EQ(last("\n \n"), "");
+  EXPECT_EQ(last("one"), "one");
+  EXPECT_EQ(last("one\ntwo \r\n\n"), "two");
+}
+
+TEST(process, is_known_by_its_start) {
+  const pid_t child = ::fork();
+  if (child == 0) {
+    ::pause();
+    ::_exit(0);
+  }
+  const auto start = process_start_time(child);
+  ASSERT_TRUE(start);
+  EXPECT_FALSE(open_process(child, *start + 1)) << "another one with its pid";
+  const auto all = children_of(::getpid());
+  EXPECT_NE(std::find(all.begin(), all.end(), child), all.end());
+  const auto process = open_process(child, *start);
+  ASSERT_TRUE(process);
+  kill_process(process);
+  pollfd p{process.get(), POLLIN, 0};
+  ASSERT_EQ(::poll(&p, 1, 60'000), 1);
+  EXPECT_FALSE(process_start_time(child)) << "a zombie runs no more";
+  ::waitpid(child, nullptr, 0);
+}
+
+}  // namespace
+}  // namespace blixard

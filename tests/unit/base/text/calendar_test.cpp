@@ -1,0 +1,82 @@
+// Claims about times of day in zones: each date has its time once, also where the clocks change.
+#include "runtime/base/text/calendar.hpp"
+
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <limits>
+
+#include "runtime/base/text/units.hpp"
+
+namespace blixard::calendar {
+namespace {
+
+constexpr std::int64_t hour_ms = 3'600'000;
+constexpr std::int64_t new_year_2027 = 1'798'761'600'000;  // a Friday
+constexpr schedule berlin{2 * 60 + 30, 0, "Europe/Berlin"};
+
+/// Of that date, in UTC.
+std::string time_of(const schedule& when, std::uint32_t date) {
+  auto one = next_after(when, new_year_2027);
+  while (one.date < date) one = next_after(when, one.at_ms);
+  return one.date == date ? format_utc(one.at_ms) : "none";
+}
+
+TEST(calendar, a_time_that_the_clocks_skip_comes_with_the_first_instant_behind_it) {
+  EXPECT_EQ(time_of(berlin, 20270327), "2027-03-27 01:30:00Z");
+  EXPECT_EQ(time_of(berlin, 20270328), "2027-03-28 01:00:00Z");
+  EXPECT_EQ(time_of(berlin, 20270329), "2027-03-29 00:30:00Z");
+}
+
+TEST(calendar, a_time_that_the_clocks_repeat_comes_the_first_time) {
+  EXPECT_EQ(time_of(berlin, 20271031), "2027-10-31 00:30:00Z");
+  EXPECT_EQ(time_of(berlin, 20271101), "2027-11-01 01:30:00Z");
+}
+
+TEST(calendar, each_date_of_a_year_comes_once_from_whatever_instant_one_looks) {
+  // Havana changes its clocks at midnight, Lord Howe by half an hour.
+  for (const auto* zone : {"Europe/Berlin", "America/Havana", "Australia/Lord_Howe", "UTC"})
+    for (const std::uint32_t minute : {0U, 30U, 135U, 1439U}) {
+      const schedule when{minute, 0, zone};
+      ASSERT_TRUE(is_known_zone(zone));
+      auto one = last_until(when, new_year_2027 + 48 * hour_ms);
+      const auto first = one.date;
+      for (int day = 0; day < 365; ++day) {
+        const auto next = next_after(when, one.at_ms);
+        ASSERT_GT(next.date, one.date) << zone << " " << minute;
+        ASSERT_EQ(next_after(when, next.at_ms - 1), next);
+        ASSERT_EQ(last_until(when, next.at_ms - 1), one);
+        ASSERT_EQ(last_until(when, next.at_ms + hour_ms), next);
+        one = next;
+      }
+      EXPECT_EQ(one.date, first + 10000) << zone << " " << minute;
+    }
+}
+
+TEST(calendar, days_of_the_week_are_those_of_the_zone) {
+  const schedule working_days{8 * 60, 0x1f, "Pacific/Auckland"};
+  const auto monday = next_after(working_days, new_year_2027);
+  EXPECT_EQ(monday.date, 20270104U);
+  EXPECT_EQ(format_utc(monday.at_ms), "2027-01-03 19:00:00Z");
+  EXPECT_EQ(local_text("Pacific/Auckland", monday.at_ms), "Mon 2027-01-04 08:00");
+  EXPECT_EQ(last_until(working_days, monday.at_ms - 1).date, 20270101U);
+  EXPECT_EQ(date_at("America/New_York", new_year_2027), 20261231U);
+}
+
+TEST(calendar, an_unknown_zone_is_utc_and_an_absurd_clock_gives_a_date) {
+  for (const auto* zone : {"Europe/Atlantis", "", "../../etc/passwd", "zone.tab"})
+    EXPECT_FALSE(is_known_zone(zone)) << zone;
+  EXPECT_EQ(next_after({60, 0, "Europe/Atlantis"}, new_year_2027).at_ms, new_year_2027 + hour_ms);
+  EXPECT_EQ(next_after(berlin, std::numeric_limits<std::int64_t>::max()).date / 10000, 9892U);
+  EXPECT_EQ(next_after(berlin, -5).date, 19700101U);
+}
+
+TEST(calendar, the_own_zone_is_that_of_the_environment) {
+  ::setenv("TZ", ":Asia/Tokyo", 1);
+  EXPECT_EQ(own_zone(), "Asia/Tokyo");
+  ::unsetenv("TZ");
+  EXPECT_TRUE(is_known_zone(own_zone()));
+}
+
+}  // namespace
+}  // namespace blixard::calendar

@@ -1,0 +1,111 @@
+// Claims about what README.md says of answers: of each noun, and what is really printed.
+#include <google/protobuf/descriptor.h>
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <regex>
+
+#include "runtime/cli/core/resource.hpp"
+#include "runtime/cli/core/shapes.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using google::protobuf::FieldDescriptor;
+
+/// One of everything.
+void fill(google::protobuf::Message& m, int depth) {
+  const auto& r = *m.GetReflection();
+  for (int i = 0; i < m.GetDescriptor()->field_count(); ++i) {
+    const auto& f = *m.GetDescriptor()->field(i);
+    const bool many = f.is_repeated();
+    switch (f.cpp_type()) {
+      case FieldDescriptor::CPPTYPE_MESSAGE:
+        if (depth > 0) fill(many ? *r.AddMessage(&m, &f) : *r.MutableMessage(&m, &f), depth - 1);
+        break;
+      case FieldDescriptor::CPPTYPE_STRING:
+        many ? r.AddString(&m, &f, "x") : r.SetString(&m, &f, "x");
+        break;
+      case FieldDescriptor::CPPTYPE_UINT64:
+        many ? r.AddUInt64(&m, &f, 1) : r.SetUInt64(&m, &f, 1);
+        break;
+      case FieldDescriptor::CPPTYPE_ENUM:
+        if (f.enum_type() == pb::HealthCheck::Kind_descriptor() ||
+            f.enum_type() == pb::GuestOs_descriptor())
+          r.SetEnumValue(&m, &f, 1);
+        break;
+      default:
+        break;
+    }
+  }
+}
+
+/// All that a noun can print, as text.
+std::string printed_by(const noun& n) {
+  std::string out;
+  for (const auto& shown : n.views)
+    for (const auto& c : n.commands) {
+      command_result r;
+      r.text = "x\n";
+      auto answer = std::make_shared<pb::Answer>();
+      const auto* result = pb::Answer::descriptor()->FindFieldByNumber(shown.result);
+      auto& part = *answer->GetReflection()->MutableMessage(answer.get(), result);
+      fill(part, 4);
+      r.answer = std::move(answer);
+      invocation inv;
+      inv.spec = &c;
+      if (c.name() == "disk list") r.disks = std::make_shared<disk_items>(disk_items{{disk_row{}}});
+      out += render_json(r, &inv);
+    }
+  return out;
+}
+
+/// Rows of the section's tables: the second cell, by the noun that the first one names.
+std::multimap<std::string, std::string> documented() {
+  std::ifstream in(BLIXARD_SOURCES "/runtime/cli/README.md");
+  std::multimap<std::string, std::string> out;
+  const std::regex row{R"(\| `(\w+)[ `][^|]*\| (.*) \|)"};
+  bool is_there = false;
+  for (std::string line; std::getline(in, line);) {
+    if (line.starts_with("## ")) is_there = line == "## Answers";
+    std::smatch cells;
+    if (is_there && std::regex_match(line, cells, row)) out.emplace(cells[1], cells[2]);
+  }
+  return out;
+}
+
+TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
+  const auto all = documented();
+  for (const auto* n : nouns()) {
+    const std::string group{n->commands.front().group};
+    if (group.empty()) continue;  // what is made for people
+    const auto [first, last] = all.equal_range(group);
+    EXPECT_NE(first, last) << "runtime/cli/README.md says nothing of what `" << group << "` prints";
+    std::string printed;
+    for (const auto* part : nouns())
+      if (part->commands.front().group == group) printed += printed_by(*part);
+    const std::regex name{R"re("(\w+)")re"};
+    for (auto row = first; row != last; ++row)
+      for (std::sregex_iterator it{row->second.begin(), row->second.end(), name}, end; it != end;
+           ++it)
+        EXPECT_NE(printed.find((*it)[0].str() + ":"), std::string::npos)
+            << "`" << group << "` prints no " << (*it)[1];
+  }
+}
+
+TEST(answers, of_each_command_are_documented) {
+  std::ifstream in(BLIXARD_SOURCES "/runtime/cli/README.md");
+  const std::string page{std::istreambuf_iterator<char>(in), {}};
+  const auto begin = page.find("\n## Answers");
+  const auto section = page.substr(begin, page.find("\n## ", begin + 1) - begin);
+  for (const auto& c : command_table()) {
+    const bool is_asked = c.act == action::request || c.act == action::several ||
+                          c.act == action::wait_vm || c.act == action::follow;
+    if (is_asked) {
+      EXPECT_NE(section.find("`" + c.name() + "`"), std::string::npos) << c.name();
+    }
+  }
+}
+
+}  // namespace
+}  // namespace blixard::repl

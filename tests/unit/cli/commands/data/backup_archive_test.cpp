@@ -1,0 +1,155 @@
+// A backup as one file: how its disks are laid out, and what a reader of such an archive refuses.
+#include "runtime/cli/commands/data/backup_archive.hpp"
+
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "runtime/backups/archive/qcow2_file.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr auto cluster_bytes = qcow2_file::cluster_bytes;
+
+std::string whole_head(qcow2_layout& layout) {
+  std::string out;
+  for (std::string one; !(one = layout.next_of_head()).empty();) out += one;
+  return out;
+}
+
+/// Where a reader of qcow2 looks for that cluster of the disk; 0: it is a hole.
+std::uint64_t place_in(const std::string& head, std::uint64_t cluster) {
+  const auto offset_at = [&](std::uint64_t at) {
+    std::uint64_t value = 0;
+    for (const char c : head.substr(at + 1, 7)) value = value << 8U | static_cast<unsigned char>(c);
+    return value;
+  };
+  const auto table = offset_at(offset_at(40) + cluster / 8192 * 8);
+  return table == 0 ? 0 : offset_at(table + cluster % 8192 * 8);
+}
+
+TEST(qcow2_layout, its_tables_lead_to_the_data_in_the_order_in_which_it_follows) {
+  qcow2_layout layout(40'000 * cluster_bytes - 1, 7);
+  layout.add_data(10, 20);
+  layout.add_data(4096, cluster_bytes + 1);
+  layout.add_data(8191 * cluster_bytes, 8193 * cluster_bytes);
+  layout.add_data(39'999 * cluster_bytes, 50'000 * cluster_bytes);
+  layout.close();
+  const auto head = whole_head(layout);
+  auto next = head.size();
+  for (const std::uint64_t cluster : {0, 1, 8191, 8192, 39'999})
+    EXPECT_EQ(place_in(head, cluster), std::exchange(next, next + cluster_bytes)) << cluster;
+  EXPECT_EQ(layout.bytes(), next);
+  for (const std::uint64_t cluster : {2, 8190, 8193, 20'000, 39'998})
+    EXPECT_EQ(place_in(head, cluster), 0U) << cluster;
+}
+
+TEST(qcow2_layout, beyond_its_bound_the_small_holes_are_filled) {
+  qcow2_layout layout(std::uint64_t{1} << 40U, 7);
+  layout.add_data(0, 1);
+  for (std::uint64_t i = 0; i < qcow2_layout::runs_max; ++i) {
+    EXPECT_EQ(layout.runs().size(), i + 1);
+    layout.add_data((100 + 2 * i) * cluster_bytes, (101 + 2 * i) * cluster_bytes);
+  }
+  ASSERT_EQ(layout.runs().size(), 2U);
+  EXPECT_EQ(layout.runs()[1].begin, 100U);
+  EXPECT_EQ(layout.runs()[1].end, 99 + 2 * qcow2_layout::runs_max);
+}
+
+/// Says "not yet" every other time.
+struct halting_stream final : file_stream {
+  explicit halting_stream(std::string all) : left(std::move(all)) {}
+  [[nodiscard]] std::uint64_t unread() const override { return left.size(); }
+  [[nodiscard]] std::optional<std::string> take(std::size_t bytes) override {
+    halts = !halts;
+    if (halts) return std::nullopt;
+    auto out = left.substr(0, bytes);
+    left.erase(0, bytes);
+    return out;
+  }
+  void open(std::string_view /*name*/, std::optional<std::uint64_t> /*bytes*/) override {}
+  [[nodiscard]] bool has_room() override { return false; }
+  void write(std::string_view /*bytes*/) override {}
+
+  std::string left;
+  bool halts = false;
+};
+
+struct backup_archive : ::testing::Test {
+  manifest about;
+  std::vector<std::string> disks;
+  std::string hash;  // of the last disk, as it was read
+
+  backup_archive() {
+    about.spec.set_name("web");
+    for (const auto* name : {"", "data"}) {
+      qcow2_layout empty(cluster_bytes, disks.size() + 1);
+      empty.close();
+      disks.push_back(whole_head(empty));
+      about.files.push_back({name, "file", cluster_bytes, disks.size(), disks.back().size()});
+    }
+  }
+  [[nodiscard]] std::string manifest_file() const { return tar_member("m", text_of(about), 0); }
+  [[nodiscard]] std::string disk_file(std::size_t n) const {
+    return tar_member(std::string(150, 'n'), disks[n], 0);
+  }
+  /// The disks, or why not.
+  std::string read_all(const std::string& archive) {
+    halting_stream stream(archive);
+    archive_reader reader(stream);
+    auto begun = reader.begin();
+    while (begun && !*begun) begun = reader.begin();
+    if (!begun) return begun.error().message;
+    std::string out;
+    while (out.size() < disks[0].size() + disks[1].size()) {
+      const auto piece = reader.next(100'000);
+      if (!piece) return piece.error().message;
+      out += piece->value_or("");
+    }
+    hash = reader.about().files.back().sha256;
+    return out;
+  }
+};
+
+TEST_F(backup_archive, gives_its_disks_and_the_hashes_of_a_second_manifest) {
+  const auto most = manifest_file() + disk_file(0) + disk_file(1);
+  EXPECT_TRUE(read_all(most + tar_end()) == disks[0] + disks[1]);
+  EXPECT_EQ(hash, "");
+  about.files[1].sha256 = std::string(32, 'h');
+  EXPECT_TRUE(read_all(most + manifest_file() + tar_end()) == disks[0] + disks[1]);
+  EXPECT_EQ(hash, about.files[1].sha256);
+}
+
+TEST_F(backup_archive, says_what_is_wrong_with_it) {
+  const auto first = manifest_file();
+  const auto both = disk_file(0) + disk_file(1);
+  about.files[1].id = 9;
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {"short", "no whole tar archive"},
+      {disks[0], "no tar archive"},
+      {tar_end(), "no manifest"},
+      {both + first, "no manifest"},
+      {tar_member("m", std::string(100'000, '['), 0), "no manifest"},
+      {tar_head("m", std::uint64_t{9} << 30U, 0), "no manifest"},
+      {first + disk_file(0), "ends before disk 'data' does"},
+      {first + both, "no whole tar archive"},
+      {first + disk_file(1) + disk_file(0) + tar_end(), "is not the VM's own disk of this backup"},
+      {first + both + manifest_file(), "of different backups"}};
+  for (const auto& [archive, says] : cases)
+    EXPECT_THAT(read_all(archive).substr(0, 200), HasSubstr(says));
+}
+
+TEST_F(backup_archive, has_only_so_many_heads_before_a_file) {
+  const auto long_name = disk_file(0).substr(0, 1024);
+  auto archive = manifest_file() + disk_file(0) + disk_file(1) + tar_end();
+  for (int i = 0; i < archive_reader::extra_heads_max; ++i) archive.insert(0, long_name);
+  EXPECT_TRUE(read_all(archive) == disks[0] + disks[1]);
+  EXPECT_THAT(read_all(long_name + archive).substr(0, 200), HasSubstr("else than plain files"));
+}
+
+}  // namespace
+}  // namespace blixard::repl

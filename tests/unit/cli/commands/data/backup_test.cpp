@@ -1,0 +1,281 @@
+// Claims about `cluster backup`: one file that is whole, or none.
+#include <gmock/gmock.h>
+#include <sys/stat.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <iterator>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/backups/archive/manifest.hpp"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+class backup_test : public testing::Test {
+ protected:
+  using answer_fn = std::function<pb::Answer(const request&, std::size_t which)>;
+
+  backup_test() {
+    std::string name = std::filesystem::temp_directory_path() / "blixard-backup.XXXXXX";
+    folder = ::mkdtemp(name.data());
+  }
+  ~backup_test() override { std::filesystem::remove_all(folder); }
+  backup_test(const backup_test&) = delete;
+  backup_test& operator=(const backup_test&) = delete;
+
+  command_result run(const std::string& file, const answer_fn& answer) {
+    task t(*parse_command(std::vector<std::string>{"cluster", "backup", file}), {}, 10'000);
+    auto s = t.start({1, 0});
+    for (std::size_t which = 0; s.what != kind::finish; ++which) {
+      EXPECT_EQ(s.send.size(), 1U);
+      const auto bytes = answer(s.send.at(0), which).SerializeAsString();
+      s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+    }
+    return std::move(*s.result);
+  }
+  [[nodiscard]] std::vector<std::string> files() const {
+    std::vector<std::string> out;
+    for (const auto& e : std::filesystem::directory_iterator(folder))
+      out.push_back(e.path().filename());
+    return out;
+  }
+  [[nodiscard]] std::string content(const std::string& name) const {
+    std::ifstream in(folder + "/" + name);
+    return {std::istreambuf_iterator<char>(in), {}};
+  }
+  static pb::Answer piece(std::uint64_t offset, std::string data, bool last) {
+    pb::Answer a;
+    a.set_node(3);
+    a.set_index(42);
+    a.set_term(2);
+    a.mutable_backup()->set_id(9);
+    a.mutable_backup()->set_offset(offset);
+    a.mutable_backup()->set_data(std::move(data));
+    a.mutable_backup()->set_last(last);
+    return a;
+  }
+
+  std::string folder;
+};
+
+TEST_F(backup_test, asks_the_node_that_began_for_all_other_pieces) {
+  const auto r = run(folder + "/b", [&](const request& q, std::size_t which) {
+    pb::Query query;
+    EXPECT_TRUE(query.ParseFromArray(q.body.data(), static_cast<int>(q.body.size())));
+    EXPECT_EQ(query.backup().id(), which == 0 ? 0 : 9);
+    EXPECT_EQ(q.kind, which == 0 ? frame_kind::query : frame_kind::local);
+    EXPECT_EQ(q.target, which == 0 ? node_id{} : node_id{3});
+    EXPECT_THAT(files(), testing::ElementsAre("b.tmp")) << "not b before it is whole";
+    return piece(which * 3, "abc", which == 2);
+  });
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_THAT(files(), testing::ElementsAre("b"));
+  EXPECT_EQ(content("b"), "abcabcabc");
+  EXPECT_EQ(r.answer->backup().offset(), 9U) << "its size";
+}
+
+TEST_F(backup_test, that_fails_leaves_nothing_behind_and_the_former_one_as_it_was) {
+  const auto whole = [](const request&, std::size_t) { return piece(0, "former", true); };
+  ASSERT_TRUE(run(folder + "/b", whole).ok());
+  const auto ends = [](const request&, std::size_t which) {
+    if (which == 0) return piece(0, "abc", false);
+    pb::Answer a;
+    a.set_error(static_cast<std::uint32_t>(errc::not_found));
+    a.set_message("this node does not have that backup any more");
+    return a;
+  };
+  EXPECT_EQ(run(folder + "/b", ends).failure.code, errc::not_found);
+  const auto gap = [](const request&, std::size_t which) { return piece(4 * which, "abc", false); };
+  EXPECT_THAT(run(folder + "/b", gap).failure.message, HasSubstr("piece"));
+  EXPECT_THAT(files(), testing::ElementsAre("b"));
+  EXPECT_EQ(content("b"), "former");
+}
+
+TEST_F(backup_test, that_cannot_be_written_asks_no_node) {
+  const auto nobody = [](const request&, std::size_t) -> pb::Answer {
+    ADD_FAILURE() << "asked";
+    return {};
+  };
+  EXPECT_EQ(run(folder + "/none/b", nobody).failure.code, errc::not_found);
+  EXPECT_THAT(run(folder, nobody).failure.message, HasSubstr("is a folder"));
+  EXPECT_THAT(files(), IsEmpty());
+  ASSERT_EQ(::mkfifo((folder + "/device").c_str(), 0600), 0);
+  EXPECT_THAT(run(folder + "/device", nobody).failure.message, HasSubstr("is not a regular file"));
+  EXPECT_THAT(files(), testing::ElementsAre("device"));
+}
+
+TEST_F(backup_test, under_a_leader_of_the_first_release_says_who_has_to_lead) {
+  const auto r = run(folder + "/b", [](const request&, std::size_t) {
+    pb::Answer a;
+    a.set_error(static_cast<std::uint32_t>(errc::unsupported));
+    a.set_message("the replicated state cannot answer this query");
+    return a;
+  });
+  EXPECT_THAT(r.failure.hint, HasSubstr("cluster transfer"));
+}
+
+TEST_F(backup_test, two_at_a_time_do_not_write_to_one_file) {
+  const auto r = run(folder + "/b", [&](const request&, std::size_t) {
+    const auto nobody = [](const request&, std::size_t) { return pb::Answer{}; };
+    EXPECT_EQ(run(folder + "/b", nobody).failure.code, errc::conflict);
+    return piece(0, "whole", true);
+  });
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_THAT(files(), testing::ElementsAre("b"));
+  EXPECT_EQ(content("b"), "whole");
+}
+
+/// A node with a disk of that many pieces, each of a letter of its own.
+struct disk_owner {
+  static constexpr std::size_t piece = 256 * 1024;
+  std::size_t pieces;
+  bool has_second = false;  // attached: "data"
+  bool lost = false;        // that one
+
+  [[nodiscard]] pb::Answer operator()(const request& q) const {
+    pb::Query query;
+    EXPECT_TRUE(query.ParseFromArray(q.body.data(), static_cast<int>(q.body.size())));
+    pb::Answer a;
+    a.set_node(3);
+    if (query.has_vm_show()) {
+      a.mutable_vm()->mutable_spec()->set_name("web");
+    } else if (query.has_job_start()) {
+      a.mutable_job()->set_ended(true);
+      auto& file = *a.mutable_job()->mutable_image()->add_files();
+      file.set_hash("h");
+      file.set_bytes(pieces * piece);
+      file.set_disk_bytes(pieces * piece);
+      if (!has_second) return a;
+      auto& second = *a.mutable_job()->mutable_image()->add_files();
+      second = file;
+      second.set_hash("second");
+      second.set_disk("data");
+    } else if (lost && query.file_read().hash() == "second") {
+      a.set_error(static_cast<std::uint32_t>(errc::not_found));
+    } else {
+      const auto at = query.file_read().offset();
+      a.mutable_piece()->set_offset(at);
+      a.mutable_piece()->set_total(pieces * piece);
+      if (at < pieces * piece) a.mutable_piece()->set_data(std::string(piece, letter(at / piece)));
+    }
+    return a;
+  }
+  static char letter(std::size_t n) { return static_cast<char>('A' + n); }
+};
+
+/// `backup create`; the last one of its requests is answered first.
+command_result back_up(const std::string& file,
+                       const std::function<pb::Answer(const request&)>& node) {
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "web", file}), {}, 10'000);
+  std::vector<std::pair<std::size_t, request>> waiting;
+  std::size_t given_out = 0;
+  auto s = t.start({1, 0});
+  while (s.what != kind::finish) {
+    for (auto& q : s.send) waiting.emplace_back(given_out++, std::move(q));
+    if (waiting.empty()) {
+      EXPECT_EQ(s.what, kind::wait);
+      s = t.on_timer({1, 0});
+      continue;
+    }
+    const auto [which, q] = std::move(waiting.back());
+    waiting.pop_back();
+    const auto bytes = node(q).SerializeAsString();
+    s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+  }
+  return std::move(*s.result);
+}
+
+TEST_F(backup_test, of_a_vm_is_whole_whatever_a_busy_node_refuses_first) {
+  const disk_owner node{12};
+  int refusals = 3;
+  const auto r = back_up(folder + "/b.qcow2", [&](const request& q) {
+    auto a = node(q);
+    if (a.has_piece() && refusals-- > 0) {
+      a.Clear();
+      a.set_error(static_cast<std::uint32_t>(errc::overloaded));
+    }
+    return a;
+  });
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  const auto file = content("b.qcow2");
+  for (std::size_t n = 0; n < node.pieces; ++n)
+    EXPECT_THAT(file, HasSubstr(std::string(disk_owner::piece, disk_owner::letter(n)))) << n;
+}
+
+TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
+  const auto file = folder + "/b.qcow2";
+  ASSERT_TRUE(back_up(file, disk_owner{.pieces = 2, .has_second = true}).ok());
+  const auto names = files();
+  EXPECT_THAT(names, testing::UnorderedElementsAre("b.qcow2", testing::StartsWith("b.data."),
+                                                   "b.qcow2.json"));
+  std::vector<std::string> before;
+  before.reserve(names.size());
+  for (const auto& name : names) before.push_back(content(name));
+  const disk_owner other{.pieces = 3, .has_second = true, .lost = true};
+  EXPECT_EQ(back_up(file, other).failure.code, errc::not_found);
+  EXPECT_THAT(files(), testing::UnorderedElementsAreArray(names));
+  for (std::size_t i = 0; i < names.size(); ++i)
+    EXPECT_EQ(content(names[i]), before[i]) << names[i];
+  ASSERT_TRUE(back_up(file, disk_owner{.pieces = 3, .has_second = true}).ok());
+  EXPECT_EQ(files().size(), 3U) << "the former attached disk has gone with its backup";
+}
+
+TEST_F(backup_test, of_a_vm_never_takes_the_place_of_another_ones_disk) {
+  const auto with_disk = folder + "/web.qcow2";
+  ASSERT_TRUE(back_up(with_disk, disk_owner{.pieces = 2, .has_second = true}).ok());
+  const auto before = read_manifest(with_disk);
+  ASSERT_TRUE(before);
+  ASSERT_TRUE(back_up(folder + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
+  EXPECT_TRUE(check_files(*before)) << "web has its disk 'data' still";
+  const auto& data = before->files.at(1);
+  EXPECT_EQ(data.disk, "data");
+  const auto refused = back_up(data.path, disk_owner{.pieces = 1});
+  EXPECT_EQ(refused.failure.code, errc::conflict) << "also where somebody names it";
+  EXPECT_TRUE(check_files(*before));
+}
+
+TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {
+  const disk_owner node{2};
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "web", folder + "/b"}), {},
+         10'000);
+  const auto answer = [&](const task::step& s, std::size_t which) {
+    const auto bytes = node(s.send.at(0)).SerializeAsString();
+    return t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+  };
+  const auto job = answer(t.start({1, 0}), 0);
+  const auto asked = [](const request& r) {
+    pb::Query q;
+    EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
+    return q;
+  };
+  ASSERT_EQ(t.last_words().size(), 1U);
+  EXPECT_EQ(asked(t.last_words().at(0)).job_end(), asked(job.send.at(0)).job_start().id());
+  ASSERT_EQ(answer(job, 1).send.size(), 2U) << "it is being read";
+  ASSERT_EQ(t.last_words().size(), 1U);
+  EXPECT_EQ(asked(t.last_words().at(0)).file_read().offset(), 2 * disk_owner::piece)
+      << "who asks for what lies behind its end has read it";
+}
+
+TEST_F(backup_test, two_of_vms_do_not_write_to_one_file) {
+  const disk_owner node{2};
+  int others = 0;
+  const auto r = back_up(folder + "/b.qcow2", [&](const request& q) {
+    if (others++ == 0) {
+      EXPECT_EQ(back_up(folder + "/b.qcow2", node).failure.code, errc::conflict);
+    }
+    return node(q);
+  });
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_THAT(content("b.qcow2"), HasSubstr(std::string(disk_owner::piece, 'B')));
+}
+
+}  // namespace
+}  // namespace blixard::repl

@@ -1,0 +1,52 @@
+// Sums of images as people have them: typed, pasted, saved by other programs.
+#include "runtime/cli/commands/data/checksums.hpp"
+
+#include <gmock/gmock.h>
+
+#include "runtime/base/text/hex.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using ::testing::HasSubstr;
+
+const std::string a(64, 'a');
+const std::string b(64, 'b');
+const std::string c(128, 'c');
+
+std::string sum(std::string_view text, std::string_view name = "debian.qcow2") {
+  const auto found = sum_in(text, name);
+  return found ? hex_of(*found) : found.error().message;
+}
+
+TEST(sums, are_found_in_every_form_that_people_have_them_in) {
+  for (const auto& text : std::vector<std::string>{
+           c,
+           "  " + c + " \n",
+           std::string(128, 'C'),
+           "sha512:" + c,
+           a + "  other.qcow2\r\n" + c + "  debian.qcow2\r\n",
+           c + " *./images/debian.qcow2\n" + a + "  debian.qcow2.xz\n",
+           "SHA512 (debian.qcow2) = " + c + "\nSHA512 (other) = " + std::string(128, 'd') + "\n",
+           "SHA2-512(debian.qcow2)= " + c,
+           "Algorithm  Hash  Path\n---------  ----  ----\nSHA512  " + c + "  C:\\debian.qcow2\n",
+           "-----BEGIN PGP SIGNED MESSAGE-----\nHash: SHA512\n\n" + c + "  debian.qcow2\n" + a +
+               "  x\n-----BEGIN PGP SIGNATURE-----\n\niQIzBAEBCgAdFiEE\n",
+           // The longer one where a file has both.
+           a + "  debian.qcow2\n" + c + "  debian.qcow2\n",
+       })
+    EXPECT_EQ(sum(text), c) << text;
+  EXPECT_EQ(sum(a + "  was-renamed.qcow2"), a) << "the only one";
+}
+
+TEST(sums, that_are_none_are_refused_with_what_they_are) {
+  EXPECT_THAT(sum(std::string(32, 'a') + "  debian.qcow2"), HasSubstr("is an MD5 sum"));
+  EXPECT_THAT(sum(std::string(40, 'a')), HasSubstr("is an SHA-1 sum"));
+  EXPECT_THAT(sum(a.substr(1)), HasSubstr("has no sha256"));
+  EXPECT_THAT(sum(""), HasSubstr("has no sha256"));
+  EXPECT_THAT(sum(a + "  x\n" + b + "  y\n"), HasSubstr("has 2 sums, and none for debian.qcow2"));
+  EXPECT_THAT(sum(a + "  old-debian.qcow2\n" + b + "  debian.qcow2.sig\n"), HasSubstr("none for"));
+}
+
+}  // namespace
+}  // namespace blixard::repl

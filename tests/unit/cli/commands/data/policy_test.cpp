@@ -1,0 +1,128 @@
+// Claims about the commands of policies: what they send, and what a person gets to see.
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/cli/commands/data/target_request.hpp"
+#include "runtime/cli/core/build.hpp"
+#include "runtime/cli/core/format.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using ::testing::HasSubstr;
+
+invocation typed(const std::string& line) { return *parse_command(*split_words(line)); }
+
+/// The policy that it sends, or why it is refused.
+std::string sent(const std::string& line) {
+  const auto inv = typed(line);
+  const auto made = inv.spec->build(inv, {});
+  if (!made) return made.error().message;
+  pb::Command c;
+  EXPECT_TRUE(c.ParseFromArray(made->body.data(), static_cast<int>(made->body.size())));
+  return (c.has_policy_set() ? c.policy_set().ShortDebugString()
+                             : c.policy_create().policy().ShortDebugString());
+}
+
+std::string policy_output(const std::string& line, const std::string& answer) {
+  auto a = std::make_shared<pb::Answer>();
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(answer, a.get()));
+  command_result r;
+  r.answer = a;
+  return render_text(r, typed(line));
+}
+
+TEST(policy, a_backup_has_defaults_and_only_the_clusters_own_tenants_get_its_state) {
+  EXPECT_EQ(sent("policy create n --all --zone UTC --to /t/"),
+            R"(name: "n" tenant: "default" minute: 120 zone: "UTC" keep { days: 7 weeks: 4 )"
+            R"(months: 6 } url: "/t" tests: true with_state: true)");
+  EXPECT_EQ(
+      sent("policy create n --label '!a' --zone UTC --to /t --tenant shop --test off --keep 3"),
+      R"(name: "n" tenant: "shop" labels { key: "a" exists: true negate: true } minute: 120 )"
+      R"(zone: "UTC" keep { last: 3 } url: "/t")");
+}
+
+TEST(policy, values_are_read_as_people_write_them) {
+  for (const auto& [flags, part] : std::vector<std::pair<std::string, std::string>>{
+           {"--at 7:05", "minute: 425 } fields: 6"},
+           {"--on Mon-Fri", "weekdays: 31 } fields: 7"},
+           {"--on 'saturday, sunday'", "weekdays: 96"},
+           {"--on fri-mon", "weekdays: 113"},
+           {"--on daily", R"({ name: "n" } fields: 7)"},
+           {"--keep '1Y, 14d,2'", "keep { last: 2 days: 14 years: 1 }"},
+           {"--limit-upload 10M", "upload_kib: 10240"},
+           {"--time-limit 1.5h", "limit_seconds: 5400 } fields: 16"},
+           {"--resume", R"({ name: "n" } fields: 15)"},
+           {"--all", R"({ name: "n" } fields: 4 fields: 5)"}})
+    EXPECT_THAT(sent("policy set n " + flags), HasSubstr(part)) << flags;
+}
+
+TEST(policy, what_could_mean_something_else_is_refused) {
+  for (const auto& [line, why] : std::vector<std::pair<std::string, std::string>>{
+           {"set n --at 24:00", "not a time of day"},
+           {"set n --at 2", "not a time of day"},
+           {"set n --at 2:5", "not a time of day"},
+           {"set n --on mo", R"("mo" is not a day)"},
+           {"set n --on mon,", R"("" is not a day)"},
+           {"set n --keep 0d", R"("0d" is not a rule)"},
+           {"set n --keep 24h", R"("24h" is not a rule)"},
+           {"set n --keep 7d,3d", R"("3d" repeats a rule)"},
+           {"set n --zone Berlin", "not a time zone"},
+           {"set n --limit-upload 10", "not from 1K"},
+           {"set n --time-limit 6", "not a time from 1s to 720h"},
+           {"set n --time-limit 0s", "not a time from"},
+           {"set n --time-limit 31d", "not a time from"},
+           {"set n --all --vm a", "does not go with"},
+           {"set n --pause --resume", "contradict"},
+           {"set n", "no change is given"},
+           {"create n --do stop --at 18:00", "say which VMs"},
+           {"create n --do stop --all", "needs --at"},
+           {"create n --do snapshot --all --to /t", "only for --do backup"},
+           {"create n --all", "need a target"}})
+    EXPECT_THAT(sent("policy " + line), HasSubstr(why)) << line;
+}
+
+TEST(policy, the_list_names_what_is_wrong_and_no_node_commands_the_terminal) {
+  EXPECT_EQ(policy_output("policy list", R"(policies {
+    items { name: "evening" tenant: "shop" action: STOP minute: 1080 weekdays: 95 zone: "UTC"
+            paused: true }
+    items { name: "nightly" tenant: "default" minute: 120 zone: "Europe/Berlin"
+            next_ms: 1799110800000 counts { good: 40 late: 2 }
+            covers { vm_id: 1 tenant: "default" vm: "db" standing: LATE late_ms: 1799024400000
+                     good_ms: 1798851612000 trouble: "the target is full\033[2J" } } })"),
+            "POLICY   DOES    WHEN                   NEXT                  VMS\n"
+            "evening  stop    mon-fri,sun 18:00 UTC  paused                all VMs of shop\n"
+            "nightly  backup  02:00 Europe/Berlin    Tue 2027-01-05 02:00  40 good, 2 late\n\n"
+            "nightly, db: LATE since 2027-01-04 01:00:00Z; last good 2027-01-02 01:00:12Z; the "
+            "target is full\\x1b[2J\n`policy show nightly` has the others\n");
+}
+
+TEST(policy, the_list_says_where_a_name_or_a_label_may_be_misspelt) {
+  EXPECT_THAT(policy_output("policy list", R"(policies {
+    items { name: "a" labels { key: "evn" value: "prod" } }
+    items { name: "b" vms: ["db", "wbe"] counts { good: 1 } }
+    items { name: "c" vms: ["db", "db"] counts { never: 1 } }
+    items { name: "new" sweep {} } })"),
+              ::testing::EndsWith("\n\na takes no VM: check its labels, names and tenant\n"
+                                  "b takes only 1 of the 2 VMs that it names\n"));
+}
+
+TEST(policy, a_passphrase_in_place_of_its_file_is_not_repeated) {
+  const auto target = target_of(typed("policy set n --to /t --secrets RESTIC_PASSWORD=x"), "--to");
+  ASSERT_FALSE(target);
+  EXPECT_EQ(target.error().message, "--secrets: it takes a file, not the passphrase itself");
+}
+
+TEST(policy, a_vm_shows_its_last_good_backup_and_its_last_test) {
+  const auto text = policy_output("vm show db", R"(vm { spec { name: "db" }
+    policies { policy: "nightly" vm_id: 1 standing: GOOD good_ms: 1798851612000
+               test { verdict: PASSED time_ms: 1798851700000 } }
+    policies { policy: "evening" action: STOP } })");
+  EXPECT_THAT(text, HasSubstr("by nightly: last good 2027-01-02 01:00:12Z\n"));
+  EXPECT_THAT(text, HasSubstr("passed 2027-01-02 01:01:40Z\n"));
+  EXPECT_THAT(text, ::testing::ContainsRegex("stopped by +policy evening\n"));
+}
+
+}  // namespace
+}  // namespace blixard::repl

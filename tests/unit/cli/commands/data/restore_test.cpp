@@ -1,0 +1,350 @@
+// Claims about `backup restore`: each file is the one that the manifest is about, what cannot work
+// is said before anything is sent, and nothing stays where it was given up.
+#include <gmock/gmock.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <iterator>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/backups/archive/manifest.hpp"
+#include "runtime/backups/archive/qcow2_file.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+std::string sha256_of(const std::string& text) {
+  sha256 hash;
+  hash.add(text);
+  return hash.end();
+}
+
+/// What a node was asked, in a word.
+std::string word_of(const request& r) {
+  if (r.kind == frame_kind::command || r.kind == frame_kind::planned) {
+    pb::Command c;
+    EXPECT_TRUE(c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
+    return c.has_vm_check()                           ? "check"
+           : c.has_vm_create()                        ? "create"
+           : c.op_case() == pb::Command::kImageDelete ? "forget image"
+                                                      : "?";
+  }
+  pb::Query q;
+  EXPECT_TRUE(q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
+  return q.has_vm_show()                       ? "show"
+         : q.q_case() == pb::Query::kImageShow ? "image"
+         : q.has_upload()                      ? q.upload().data().empty() ? "how far" : "piece"
+         : q.has_job_start()                   ? "job"
+         : q.q_case() == pb::Query::kJobEnd    ? "end"
+                                               : "?";
+}
+
+class restore_test : public testing::Test {
+ protected:
+  restore_test() {
+    std::string name = std::filesystem::temp_directory_path() / "blixard-restore.XXXXXX";
+    folder = ::mkdtemp(name.data());
+    file = folder + "/web.qcow2";
+  }
+  ~restore_test() override { std::filesystem::remove_all(folder); }
+  restore_test(const restore_test&) = delete;
+  restore_test& operator=(const restore_test&) = delete;
+
+  static std::string content(const std::string& path) {
+    std::ifstream in(path);
+    return {std::istreambuf_iterator<char>(in), {}};
+  }
+
+  /// A disk of one letter, as `backup create` writes it.
+  manifest::file disk(const std::string& name, std::uint64_t id, char letter) const {
+    manifest::file out{.disk = name,
+                       .path = name.empty() ? file : path_beside(file, name, id),
+                       .disk_bytes = 1 << 20,
+                       .id = id};
+    qcow2_file to{out.path, id};
+    EXPECT_TRUE(to.begin());
+    EXPECT_TRUE(to.put(0, std::string(qcow2_file::cluster_bytes, letter)));
+    EXPECT_TRUE(to.end(out.disk_bytes));
+    EXPECT_TRUE(to.file().place());
+    out.bytes = to.bytes();
+    out.sha256 = sha256_of(content(out.path));
+    return out;
+  }
+  manifest back_up(std::uint64_t first_id = 1) const {
+    manifest m;
+    m.spec.set_name("web");
+    m.spec.set_tenant("default");
+    m.spec.add_publish()->set_host(80);
+    m.had.set_uuid(std::string(16, 'u'));
+    m.had.add_nics()->set_address("10.77.0.5");
+    m.files = {disk({}, first_id, 'a'), disk("data", first_id + 1, 'b')};
+    std::ofstream(manifest_of(file)) << text_of(m);
+    return m;
+  }
+
+  /// Answers as a node that has none of it, unless `other` says something else.
+  using answer_fn = std::function<bool(const std::string& word, pb::Answer& a)>;
+  command_result run(std::vector<std::string> words, const answer_fn& other = {}) {
+    words.insert(words.begin(), {"backup", "restore", file});
+    task t(*parse_command(words), {}, 10'000);
+    std::uint64_t now_ms = 1;
+    std::vector<request> waiting;
+    auto s = t.start({1, 0});
+    for (std::size_t which = 0; s.what != kind::finish; ++which) {
+      if (!s.note.empty()) note = s.note;
+      for (auto& r : s.send) waiting.push_back(std::move(r));
+      if (waiting.size() <= which) {
+        ADD_FAILURE() << "it waits for nothing";
+        break;
+      }
+      const auto word = word_of(waiting[which]);
+      if (asked.empty() || asked.back() != word) asked.push_back(word);
+      last = waiting[which];
+      const auto bytes = answer(word, waiting[which], other).SerializeAsString();
+      if (word == "piece") now_ms += 60'000;  // longer than any answer may take
+      s = t.on_reply(std::as_bytes(std::span(bytes)), {now_ms, 0}, which);
+    }
+    return s.result ? std::move(*s.result) : command_result{};
+  }
+  pb::Answer answer(const std::string& word, const request& r, const answer_fn& other) {
+    pb::Answer a;
+    a.set_node(3);
+    pb::Command c;
+    if (other && other(word, a)) return a;
+    if (word == "show" || word == "image") {
+      a.set_error(static_cast<std::uint32_t>(errc::not_found));
+    } else if (word == "check" || word == "create") {
+      (void)c.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
+      const auto& vm = c.has_vm_check() ? c.vm_check().create() : c.vm_create();
+      *a.mutable_vm()->mutable_spec() = vm.spec();
+      a.mutable_vm()->set_uuid(vm.restored().uuid());
+      *a.mutable_vm()->mutable_nics() = vm.restored().nics();
+      for (const auto& f : c.vm_check().image().files())
+        a.mutable_vm()->add_disks()->set_name(f.disk());
+    } else if (word == "how far" || word == "piece") {
+      pb::Query q;
+      (void)q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
+      there[q.upload().id()] += q.upload().data();
+      a.mutable_job()->set_done_bytes(there[q.upload().id()].size());
+    } else if (word == "job") {
+      pb::Query q;
+      (void)q.ParseFromArray(r.body.data(), static_cast<int>(r.body.size()));
+      import = q.job_start().image();
+      a.mutable_job()->set_ended(true);
+      for (int i = 0; i <= import.more_size(); ++i) a.mutable_job()->mutable_image()->add_files();
+    }
+    return a;
+  }
+
+  std::string folder;
+  std::string file;
+  std::vector<std::string> asked;  // each word once in a row
+  request last;
+  std::string note;
+  std::map<std::uint64_t, std::string> there;  // uploads
+  pb::ImageImport import;
+};
+
+TEST_F(restore_test, sends_each_disk_with_the_hash_that_it_had) {
+  const auto m = back_up();
+  const auto r = run({});
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "how far", "piece",
+                                 "job", "create"));
+  EXPECT_EQ(there[import.upload()], content(m.files[0].path));
+  EXPECT_EQ(import.hash(), m.files[0].sha256);
+  ASSERT_EQ(import.more_size(), 1);
+  EXPECT_EQ(import.more(0).disk(), "data");
+  EXPECT_EQ(import.more(0).hash(), m.files[1].sha256);
+  EXPECT_EQ(there[import.more(0).upload()], content(m.files[1].path));
+  pb::Command c;
+  ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
+  EXPECT_EQ(c.vm_create().restored().uuid(), m.had.uuid());
+  EXPECT_EQ(c.vm_create().restored().nics(0).address(), "10.77.0.5");
+  EXPECT_EQ(note, "") << "it goes without nothing";
+}
+
+TEST_F(restore_test, its_image_is_the_tenants_where_all_members_know_of_that) {
+  back_up();
+  ASSERT_TRUE(run({"--tenant", "shop"}).ok());
+  EXPECT_EQ(import.tenant(), "shop");
+  const auto denies = [](std::uint64_t index) {
+    return [index](const std::string& word, pb::Answer& a) {
+      if (word != "check") return false;
+      a.set_error(static_cast<std::uint32_t>(errc::permission_denied));
+      a.set_index(index);
+      return true;
+    };
+  };
+  there.clear();
+  ASSERT_TRUE(run({"--tenant", "shop"}, denies(0)).ok()) << "as the first release does";
+  EXPECT_EQ(import.tenant(), "");
+  asked.clear();
+  EXPECT_EQ(run({"--tenant", "shop"}, denies(7)).failure.code, errc::permission_denied);
+  EXPECT_THAT(asked, ElementsAre("show", "check"));
+}
+
+TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
+  auto m = back_up();
+  m.had.Clear();  // as earlier releases wrote it
+  m.spec.add_nics()->set_address("10.77.0.50");
+  m.spec.mutable_placement()->set_strategy(pb::STRATEGY_MANUAL);
+  m.spec.mutable_placement()->set_node(2);
+  std::ofstream(manifest_of(file)) << text_of(m);
+  ASSERT_TRUE(run({}).ok());
+  EXPECT_EQ(note,
+            "another VM now has its address 10.77.0.50: it gets a new one; "
+            "it was pinned to node 2: now it may run on any node");
+  pb::Command c;
+  ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
+  EXPECT_EQ(c.vm_create().spec().placement().ByteSizeLong(), 0U);
+}
+
+TEST_F(restore_test, gives_up_at_a_timeout_of_its_own_and_tells_the_node) {
+  back_up();
+  const auto r = run({"--timeout", "30"});
+  EXPECT_EQ(r.failure.code, errc::timeout);
+  EXPECT_THAT(asked, ElementsAre("show", "check", "image", "how far", "piece", "end"));
+}
+
+TEST_F(restore_test, in_a_folder_the_backups_of_two_tenants_have_two_names) {
+  const auto backup = [&](const std::string& tenant) {
+    return task(*parse_command(
+                    std::vector<std::string>{"backup", "create", "db", folder, "--tenant", tenant}),
+                {}, 10'000);
+  };
+  std::ofstream(folder + "/db-19700101-000001Z.qcow2") << "this name is taken";
+  EXPECT_EQ(backup("default").start({1, 1000}).what, kind::finish);
+  EXPECT_EQ(backup("acme").start({1, 1000}).what, kind::send);
+}
+
+TEST_F(restore_test, a_backup_clears_a_folder_of_its_own_unfinished_files_only) {
+  const auto half = folder + "/db-20261222-180632Z.acme.qcow2.tmp";
+  const auto notes = folder + "/db-notes.tmp";
+  for (const auto& path : {half, notes}) std::ofstream(path) << "some of it";
+  task t(*parse_command(std::vector<std::string>{"backup", "create", "db", folder}), {}, 10'000);
+  EXPECT_EQ(t.start({1, 1000}).what, kind::send);
+  EXPECT_FALSE(std::filesystem::exists(half));
+  EXPECT_TRUE(std::filesystem::exists(notes));
+}
+
+TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
+  const auto first = back_up(1);
+  const auto data = content(first.files[1].path);
+  back_up(11);
+  std::ofstream(path_beside(file, "data", 12)) << data;
+  const auto r = run({});
+  EXPECT_EQ(r.failure.code, errc::conflict) << r.failure.message;
+  EXPECT_THAT(r.failure.message, HasSubstr("different backups"));
+  EXPECT_THAT(asked, IsEmpty());
+}
+
+TEST_F(restore_test, knows_a_file_that_is_not_whole_or_no_backup) {
+  const auto m = back_up();
+  std::filesystem::resize_file(m.files[1].path, m.files[1].bytes - 1);
+  EXPECT_EQ(run({}).failure.code, errc::conflict);
+  std::ofstream(file) << std::string(5000, 'x');
+  std::filesystem::resize_file(file, 1ULL << 40U);  // a disk of a TiB, which nobody reads
+  EXPECT_THAT(run({}).failure.message, HasSubstr("is not a disk backup"));
+  EXPECT_THAT(asked, IsEmpty());
+}
+
+TEST_F(restore_test, takes_backups_of_the_first_releases) {
+  const auto m = back_up();
+  const auto old = folder + "/web-data.qcow2";
+  for (const auto& [from, to] :
+       {std::pair{m.files[0].path, file}, std::pair{m.files[1].path, old}}) {
+    qcow2_file again{to};
+    ASSERT_TRUE(again.begin());
+    ASSERT_TRUE(again.put(0, std::string(qcow2_file::cluster_bytes, to == old ? 'b' : 'a')));
+    ASSERT_TRUE(again.end(1 << 20));
+    ASSERT_TRUE(again.file().place());
+  }
+  std::ofstream(manifest_of(file))
+      << R"({"backup":1,"vm":"web","disk":"web.qcow2","disk_bytes":1048576,)"
+      << R"("attached":[{"name":"data","disk":"web-data.qcow2","disk_bytes":1048576}],)"
+      << R"("spec":{"name":"web","tenant":"default"}})";
+  const auto r = run({});
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_EQ(there[import.more(0).upload()], content(old));
+  std::ofstream(manifest_of(old)) << "{}";
+  EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM has overwritten it"));
+}
+
+TEST_F(restore_test, says_what_cannot_be_before_anything_is_sent) {
+  back_up();
+  const auto r = run({}, [](const std::string& word, pb::Answer& a) {
+    if (word != "check") return false;
+    a.set_error(static_cast<std::uint32_t>(errc::unplaceable));
+    return true;
+  });
+  EXPECT_EQ(r.failure.code, errc::unplaceable);
+  EXPECT_THAT(asked, ElementsAre("show", "check"));
+}
+
+TEST_F(restore_test, says_what_the_vm_does_without) {
+  back_up();
+  const auto r = run({"copy"}, [](const std::string& word, pb::Answer& a) {
+    if (word != "check") return false;
+    a.mutable_vm()->mutable_spec()->set_name("copy");
+    a.mutable_vm()->add_nics()->set_address("10.77.0.9");
+    return true;
+  });
+  ASSERT_TRUE(r.ok()) << r.failure.message;
+  EXPECT_THAT(note, HasSubstr("without its published port 80: now in use elsewhere"));
+  EXPECT_THAT(note, HasSubstr("address 10.77.0.5: it gets a new one"));
+  EXPECT_EQ(import.more(0).disk(), "data-copy");
+}
+
+TEST_F(restore_test, asks_for_what_its_flags_say) {
+  back_up();
+  ASSERT_TRUE(run({"--stopped", "--no-publish", "--ip", "10.77.0.8", "--port", "2222:22"}).ok());
+  pb::Command c;
+  ASSERT_TRUE(c.ParseFromArray(last.body.data(), static_cast<int>(last.body.size())));
+  const auto& spec = c.vm_create().spec();
+  EXPECT_EQ(spec.desired(), pb::DESIRED_STOPPED);
+  EXPECT_EQ(spec.publish_size(), 0);
+  EXPECT_EQ(spec.nics(0).address(), "10.77.0.8");
+  EXPECT_EQ(spec.ports(0).host(), 2222U);
+  EXPECT_THAT(c.vm_create().restored().insists(),
+              ElementsAre(pb::VmSpec::kPortsFieldNumber, pb::VmSpec::kNicsFieldNumber));
+}
+
+TEST_F(restore_test, of_a_vm_that_cannot_be_made_leaves_no_image) {
+  back_up();
+  const auto r = run({}, [](const std::string& word, pb::Answer& a) {
+    if (word != "create") return false;
+    a.set_error(static_cast<std::uint32_t>(errc::quota_exceeded));
+    return true;
+  });
+  EXPECT_EQ(r.failure.code, errc::quota_exceeded);
+  EXPECT_EQ(asked.back(), "forget image");
+}
+
+TEST_F(restore_test, that_is_given_up_leaves_nothing_on_the_node) {
+  back_up();
+  task t(*parse_command(std::vector<std::string>{"backup", "restore", file}), {}, 10'000);
+  auto s = t.start({1, 0});
+  std::size_t which = 0;
+  for (; word_of(s.send.at(0)) != "piece"; ++which) {
+    const auto bytes = answer(word_of(s.send[0]), s.send[0], {}).SerializeAsString();
+    s = t.on_reply(std::as_bytes(std::span(bytes)), {1, 0}, which);
+    ASSERT_FALSE(s.send.empty());
+  }
+  const auto last_words = t.last_words();
+  ASSERT_EQ(last_words.size(), 1U);
+  EXPECT_EQ(word_of(last_words[0]), "end");
+  EXPECT_EQ(last_words[0].target, node_id{3});
+}
+
+}  // namespace
+}  // namespace blixard::repl

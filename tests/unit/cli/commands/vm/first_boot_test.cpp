@@ -1,0 +1,60 @@
+// Claims about keys and user data as people have them in files.
+#include "runtime/cli/commands/vm/first_boot.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace blixard::repl {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+const std::string key =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
+
+std::string why_not(const build::checked& c) { return c ? "" : c.error().message; }
+std::string why_no_key(std::string_view text) {
+  const auto keys = public_keys(text);
+  return keys ? "" : keys.error().message;
+}
+
+/// As Windows' older shells write it.
+std::string utf16(std::string_view ascii) {
+  std::string out = "\xFF\xFE";
+  for (const char c : ascii) out.append({c, '\0'});
+  return out;
+}
+
+TEST(first_boot, keys_are_found_in_files_of_any_editor) {
+  const std::string file = "\xEF\xBB\xBF# mine\r\n" + key + " me@home\r\n\r\n" +
+                           "from=\"10.0.0.0/8\",command=\"echo hi\" " + key + "\r\n";
+  EXPECT_THAT(*public_keys(*plain_text(file)),
+              ElementsAre(key + " me@home", "from=\"10.0.0.0/8\",command=\"echo hi\" " + key));
+  EXPECT_THAT(*public_keys(*plain_text(utf16(key + "\r\n"))), ElementsAre(key));
+  EXPECT_THAT(*public_keys(*plain_text("# mine\r" + key + "\r")), ElementsAre(key));
+}
+
+TEST(first_boot, what_is_no_public_key_is_refused_with_what_it_is) {
+  EXPECT_THAT(why_no_key("-----BEGIN OPENSSH PRIVATE KEY-----\n"), HasSubstr("private key"));
+  EXPECT_THAT(why_no_key("PuTTY-User-Key-File-3: ssh-ed25519\n"), HasSubstr("private key"));
+  EXPECT_THAT(why_no_key("---- BEGIN SSH2 PUBLIC KEY ----\n"), HasSubstr("not in OpenSSH format"));
+  EXPECT_THAT(why_no_key("\n# none\n"), HasSubstr("has no public key"));
+  EXPECT_THAT(why_no_key("\n" + key.substr(0, key.size() - 8)), HasSubstr("line 2"));
+  EXPECT_FALSE(plain_text("caf\xE9"));
+}
+
+TEST(first_boot, user_data_that_a_guest_would_leave_out_is_refused) {
+  EXPECT_EQ(why_not(check_user_data("#cloud-config\n")), "");
+  EXPECT_EQ(why_not(check_user_data("#cloud-config\npackages: [vim]\nruncmd:\n - ls\n")), "");
+  EXPECT_EQ(why_not(check_user_data("#!/bin/sh\necho '\t'\n")), "");
+  EXPECT_EQ(why_not(check_user_data("Content-Type: multipart/mixed; boundary=x\n")), "");
+  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers:\n\t- me\n")), HasSubstr("line 3"));
+  EXPECT_THAT(why_not(check_user_data("#cloud-config\nusers: [me\n")), HasSubstr("not valid YAML"));
+  EXPECT_THAT(why_not(check_user_data("#cloud-config\n- a\n- b\n")), HasSubstr("no settings"));
+  EXPECT_THAT(why_not(check_user_data("packages: [vim]\n")),
+              HasSubstr("does not start with a line"));
+}
+
+}  // namespace
+}  // namespace blixard::repl

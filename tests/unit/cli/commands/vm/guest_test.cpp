@@ -1,0 +1,137 @@
+// `--health`, `vm exec` and `vm copy` on the client's side.
+#include <gmock/gmock.h>
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "runtime/cli/commands/vm/guest_output.hpp"
+#include "runtime/cli/core/task.hpp"
+#include "tests/unit/cli/answers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+template <class Message>
+Message sent_in(const request& r) {
+  Message out;
+  EXPECT_TRUE(out.ParseFromArray(r.body.data(), static_cast<int>(r.body.size())));
+  return out;
+}
+
+/// The check that `vm set` asks for with these flags, or why it does not.
+std::string check_of(const std::string& flags) {
+  const auto inv = test::command("vm set web " + flags);
+  const auto r = inv.spec->build(inv, {});
+  return r ? sent_in<pb::Command>(*r).vm_set().spec().health().ShortDebugString()
+           : r.error().message;
+}
+
+/// One request after the other; each answer takes a second.
+command_result played(const std::string& line,
+                      const std::function<pb::Answer(const pb::Query&)>& node) {
+  task t(test::command(line), {}, 10'000);
+  task_clock now;
+  auto s = t.start(now);
+  while (s.what != task::step::kind::finish) {
+    now.mono_ms += 1000;
+    const auto bytes =
+        s.send.empty() ? "" : node(sent_in<pb::Query>(s.send[0])).SerializeAsString();
+    s = s.send.empty() ? t.on_timer(now) : t.on_reply(std::as_bytes(std::span(bytes)), now);
+  }
+  return *s.result;
+}
+
+pb::Answer guest_says(bool ended, std::uint32_t code = 0, const std::string& out = {}) {
+  auto a = test::good();
+  a.mutable_guest_output()->set_ended(ended);
+  a.mutable_guest_output()->set_exit_code(code);
+  a.mutable_guest_output()->set_out(out);
+  return a;
+}
+
+TEST(health_flags, say_what_is_checked_and_how_often) {
+  EXPECT_EQ(check_of("--health http:80"), "kind: HTTP port: 80 path: \"/\"");
+  EXPECT_EQ(check_of("--health http:8080/a:b"), "kind: HTTP port: 8080 path: \"/a:b\"");
+  EXPECT_EQ(check_of("--health tcp:5432 --health-boot 10m"),
+            "kind: TCP port: 5432 boot_seconds: 600");
+  EXPECT_EQ(check_of("--health 'exec:test -e /up'"), "kind: EXEC command: \"test -e /up\"");
+  EXPECT_EQ(check_of("--health-interval 0.5 --health-threshold 2"),
+            "interval_seconds: 1 threshold: 2");
+  for (const char* bad :
+       {"http", "http://web/", "tcp:0", "tcp:65536", "tcp:22/x", "exec:", "agent:"})
+    EXPECT_THAT(check_of(std::string{"--health "} + bad), testing::EndsWith("is not a check"));
+  EXPECT_EQ(check_of("--health-timeout 301"), "--health-timeout must be from 1 to 300 s");
+  EXPECT_THAT(check_of("--health agent --no-health"), testing::HasSubstr("cannot be combined"));
+}
+
+TEST(a_vm_with_a_check, is_waited_for_until_it_is_well_and_lists_say_why_it_is_not) {
+  auto a = test::good();
+  auto& vm = *a.mutable_vm() = test::sample_vm();
+  vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
+  vm.set_health(pb::HEALTH_STARTING);
+  vm.set_health_reason("no agent");
+  EXPECT_THAT(played("wait vm web", [&](const pb::Query&) { return a; }).failure.message,
+              testing::MatchesRegex("web is not well after .*, it is running: no agent"));
+  auto list = test::good();
+  *list.mutable_vms()->add_vms() = vm;
+  EXPECT_THAT(test::text_of(list, "vm list"),
+              testing::ContainsRegex("PHASE +HEALTH .*running +starting .*no agent"));
+  vm.set_health(pb::HEALTH_WELL);
+  EXPECT_TRUE(played("wait vm web", [&](const pb::Query&) { return a; }).ok());
+  EXPECT_EQ(test::shown(a, "vm show web")["result"]["health"]["state"], "well");
+}
+
+TEST(vm_exec, takes_its_own_flags_until_the_command_begins) {
+  using words = std::vector<std::string>;
+  EXPECT_EQ(test::command("vm exec db --tenant a -- df -h").args, (words{"db", "df", "-h"}));
+  EXPECT_EQ(test::command("vm exec db ls -o -- x").args, (words{"db", "ls", "-o", "--", "x"}));
+}
+
+TEST(vm_exec, starts_once_outlasts_a_lost_connection_and_ends_as_its_command) {
+  const std::vector answers{guest_says(false), test::failed(errc::connection_lost),
+                            guest_says(true, 256, "\xff")};
+  std::vector<pb::GuestExec> asked;
+  const auto end = played("vm exec db --timeout 5 -- df", [&](const pb::Query& q) {
+    asked.push_back(q.guest_exec());
+    return answers.at(asked.size() - 1);
+  });
+  ASSERT_EQ(asked.size(), 3U);
+  EXPECT_EQ(asked[0].timeout_ms(), 5000U);
+  EXPECT_EQ(asked[2].step(), pb::GuestExec::WAIT);
+  EXPECT_EQ(asked[2].id(), asked[0].id());
+  EXPECT_EQ(exit_code_of(end), 255) << "not 0";
+  EXPECT_EQ(test::shown(answers[2], "vm exec db df")["result"]["stdout_base64"], "/w==");
+}
+
+TEST(vm_exec, never_says_that_nothing_was_done_once_it_has_started) {
+  int asked = 0;
+  const auto end = played("vm exec db df", [&](const pb::Query&) {
+    return ++asked == 1 ? guest_says(false) : test::failed(errc::no_leader);
+  });
+  EXPECT_EQ(exit_code_of(end), 7);
+  EXPECT_EQ(asked, 17) << "for 30 s";
+}
+
+TEST(vm_copy, needs_one_end_in_a_vm_with_its_whole_path) {
+  for (const char* bad : {"a b", "db:/a web:/b", "a db:", "a db:tmp", "./db:/a b", "a d_b:/tmp"})
+    EXPECT_EQ(played(std::string{"vm copy "} + bad, nullptr).failure.code, errc::invalid_argument)
+        << bad;
+}
+
+TEST(vm_copy, takes_away_what_it_has_begun_where_a_piece_fails) {
+  std::vector<pb::Query> asked;
+  const auto end = played("vm copy /proc/self/exe db:/tmp/", [&](const pb::Query& q) {
+    asked.push_back(q);
+    return q.has_guest_exec() ? guest_says(true, 0, "/tmp/exe") : test::failed(errc::timeout);
+  });
+  EXPECT_EQ(end.failure.code, errc::timeout);
+  ASSERT_EQ(asked.size(), 7U) << "the piece is tried five times";
+  EXPECT_THAT(asked[1].guest_file().path(), testing::StartsWith("/tmp/.exe.blixard-"));
+  EXPECT_THAT(
+      asked[6].guest_exec().argv(),
+      testing::ElementsAre("/bin/sh", "-c", "rm -f \"$1\"", "sh", asked[1].guest_file().path()));
+}
+
+}  // namespace
+}  // namespace blixard::repl

@@ -1,0 +1,135 @@
+// Claims about `vm move`: what a person hears before it begins, while it goes on, and at its end.
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+
+#include <optional>
+#include <string>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/cli/commands/cluster/top.hpp"
+#include "runtime/cli/core/task.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using ::testing::HasSubstr;
+
+constexpr const char* moves_live_to_2 =
+    "vm { node: 1 move_to: 2 move { index: 9 } moving { live: true "
+    "progress { sent_bytes: 2048 left_bytes: 1024 total_bytes: 4096 } } }";
+
+struct vm_move : testing::Test {
+  std::optional<task> work;
+  task::step last;
+  std::size_t replies = 0;
+
+  void type(const std::string& line, output to = {.terminal = true}) {
+    work.emplace(as_run_for(to, *parse_command(*split_words(line))), operation_id{}, 10'000);
+    last = work->start({1, 0});
+    replies = 0;
+  }
+  void answer(const std::string& text) {
+    if (last.what == task::step::kind::wait) last = work->on_timer({2, 0});
+    pb::Answer a;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &a));
+    const auto bytes = a.SerializeAsString();
+    last = work->on_reply(std::as_bytes(std::span(bytes)), {3, 0}, replies++);
+  }
+  void begin_live() {
+    type("vm move web");
+    answer("move_plan { from: 1 to: 2 live: true }");
+    answer(moves_live_to_2);
+  }
+  [[nodiscard]] std::string command() const {
+    pb::Command c;
+    const auto& body = last.send.at(0).body;
+    EXPECT_TRUE(c.ParseFromArray(body.data(), static_cast<int>(body.size())));
+    return c.vm_move().ShortDebugString();
+  }
+};
+
+TEST_F(vm_move, says_how_it_goes_before_it_begins_and_holds_the_cluster_to_that) {
+  type("vm move web");
+  answer("move_plan { from: 1 to: 2 live: true disk_bytes: 1073741824 }");
+  EXPECT_EQ(
+      last.note,
+      "web moves live from node 1 to node 2: its guest goes on; its disk (1G) is copied first");
+  EXPECT_EQ(command(), R"(tenant: "default" name: "web" to: 2 only_live: true)");
+  type("vm move web");
+  answer("move_plan { from: 1 to: 2 disk_bytes: 1024 why { code: COLD_ONE_COPY } }");
+  EXPECT_TRUE(last.note.ends_with("is copied first, and for that it is restarted here, too"));
+  type("vm move web");
+  answer("move_plan { from: 1 to: 2 reason: 'it is a process' }");
+  EXPECT_EQ(last.note,
+            "web moves cold from node 1 to node 2, so it is shut down and started there: it is a "
+            "process");
+}
+
+TEST_F(vm_move, shows_how_far_it_is_and_ends_when_the_guest_goes_on) {
+  begin_live();
+  EXPECT_EQ(last.progress, "web moves live to node 2: sent 2K of memory, 1K left");
+  EXPECT_THAT(work->what_goes_on(), HasSubstr("`vm move web --abort` cancels it"));
+  EXPECT_TRUE(work->last_words().empty()) << "Ctrl-C ends the waiting alone";
+  answer("vm { node: 2 arrival { moved { index: 9 } } }");
+  ASSERT_EQ(last.what, task::step::kind::wait);
+  answer("vm { node: 2 moved { index: 9 still_ms: 42 } }");
+  EXPECT_TRUE(last.result->ok());
+  EXPECT_EQ(last.note, "the guest stood still for 42 ms");
+}
+
+TEST_F(vm_move, fails_with_the_reason_where_the_vm_stays) {
+  begin_live();
+  answer("vm { node: 1 moved { index: 9 outcome: FAILED from: 1 reason: 'broken pipe' } }");
+  EXPECT_EQ(last.result->failure.message, "web stays on node 1: broken pipe");
+  begin_live();
+  answer("vm { node: 1 events { text: 'its move was cancelled' } }");
+  EXPECT_EQ(last.result->failure.code, errc::cancelled);
+}
+
+TEST_F(vm_move, waits_as_its_flags_say_wherever_its_answer_goes) {
+  const auto ends_at_once = [&](const std::string& line, output to) {
+    type(line, to);
+    answer("move_plan { from: 1 to: 2 live: true }");
+    answer(moves_live_to_2);
+    return last.what == task::step::kind::finish;
+  };
+  EXPECT_FALSE(ends_at_once("vm move web --until-done", {.terminal = false}));
+  EXPECT_TRUE(ends_at_once("vm move web --no-wait", {.terminal = true}));
+}
+
+TEST_F(vm_move, does_not_wait_for_the_disk_of_a_vm_that_was_stopped_meanwhile) {
+  begin_live();
+  answer(
+      "vm { node: 1 move_to: 2 move { index: 9 } desired: DESIRED_STOPPED phase: PHASE_STOPPED "
+      "disks { copies { node: 2 state: COPY_OUT } } }");
+  ASSERT_EQ(last.what, task::step::kind::finish);
+  EXPECT_EQ(last.result->failure.message, "web was stopped before its disk was on node 2");
+}
+
+TEST_F(vm_move, is_one_command_for_scripts_and_for_earlier_releases) {
+  const auto as_released = R"(tenant: "default" name: "web" anywhere: true)";
+  const auto unsupported = "error: " + std::to_string(static_cast<int>(errc::unsupported));
+  type("vm move web -o json");
+  EXPECT_EQ(command(), as_released);
+  type("vm move web", {.terminal = false});
+  EXPECT_EQ(command(), as_released);
+  answer(moves_live_to_2);
+  ASSERT_EQ(last.what, task::step::kind::finish);
+  EXPECT_TRUE(last.result->ok());
+  type("vm move web");
+  answer(unsupported);
+  EXPECT_EQ(command(), as_released);
+  answer("vm { node: 1 move_to: 2 }");
+  EXPECT_TRUE(last.result->ok());
+  type("vm move web --verify");
+  answer(unsupported);
+  EXPECT_THAT(last.result->failure.message, HasSubstr("earlier release"));
+}
+
+TEST_F(vm_move, refuses_flags_that_contradict_each_other) {
+  type("vm move web --cold --verify");
+  EXPECT_EQ(last.result->failure.message, "--cold and --verify contradict each other");
+}
+
+}  // namespace
+}  // namespace blixard::repl

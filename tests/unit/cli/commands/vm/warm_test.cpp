@@ -1,0 +1,124 @@
+// Claims about the commands for warm starts: many VMs at once, and what is said of a memory.
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "runtime/cli/core/braces.hpp"
+#include "tests/unit/cli/procedure_fixture.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+template <class Message>
+Message body_of(const request& r) {
+  Message out;
+  EXPECT_TRUE(out.ParseFromString(std::string{r.body.text()}));
+  return out;
+}
+
+TEST(braces, mean_what_they_mean_in_bash) {
+  EXPECT_THAT(*expand_braces("web"), ElementsAre("web"));
+  EXPECT_THAT(*expand_braces("j{9..11}"), ElementsAre("j9", "j10", "j11"));
+  EXPECT_THAT(*expand_braces("j{09..10}x"), ElementsAre("j09x", "j10x"));
+  EXPECT_THAT(*expand_braces("j{2..0}"), ElementsAre("j2", "j1", "j0"));
+  EXPECT_THAT(*expand_braces("{a,bc}-{x..y}"), ElementsAre("a-x", "a-y", "bc-x", "bc-y"));
+  EXPECT_THAT(*expand_braces("db{,-old}"), ElementsAre("db", "db-old"));
+  EXPECT_EQ(expand_braces("j{1..10000}")->size(), braces_names_max);
+}
+
+TEST(braces, that_stand_for_nothing_or_too_much_are_refused) {
+  for (const char* word :
+       {"j{1..5", "j{}", "j{5}", "j{1-5}", "j{1..b}", "j{a,{b,c}}", "j{1..2..3}"})
+    EXPECT_EQ(expand_braces(word).error().code, errc::invalid_argument) << word;
+  for (const char* word : {"j{0..10000}", "j{0..4294967295}", "j{1..200}{1..200}"})
+    EXPECT_EQ(expand_braces(word).error().code, errc::too_large) << word;
+}
+
+class warm_commands : public procedure_test {
+ protected:
+  /// Against a cluster with room for so many VMs.
+  command_result create(const std::string& line, std::size_t room = 100) {
+    return run(line, [&](const request& r) {
+      pb::Answer a;
+      const auto wanted = body_of<pb::Command>(r).vm_create();
+      if (created.size() == room) {
+        a.set_error(static_cast<std::uint32_t>(errc::unplaceable));
+        a.set_message("no node can take it");
+        return a;
+      }
+      created.push_back(wanted);
+      *a.mutable_vm()->mutable_spec() = wanted.spec();
+      a.mutable_vm()->mutable_warm();
+      return a;
+    });
+  }
+  /// Against a cluster of that level.
+  command_result take(std::uint32_t level, bool prepared) {
+    return run("snapshot create base warm --memory", [&](const request& r) {
+      pb::Answer a;
+      const auto q = body_of<pb::Query>(r);
+      if (q.has_cluster_status()) a.mutable_status()->set_level(level);
+      if (q.has_image_show()) a.set_error(static_cast<std::uint32_t>(errc::not_found));
+      if (!q.has_job_start()) return a;
+      EXPECT_TRUE(q.job_start().snapshot().memory());
+      EXPECT_EQ(q.job_start().snapshot().name(), "base@warm");
+      a.mutable_job()->set_ended(true);
+      auto& image = *a.mutable_job()->mutable_image();
+      image.mutable_source()->set_vm("base");
+      image.add_files();
+      image.add_memory_files();
+      image.add_memory_files();
+      image.mutable_memory()->set_memory_bytes(128U << 20U);
+      image.mutable_memory()->set_prepared(prepared);
+      return a;
+    });
+  }
+  std::vector<pb::VmCreate> created;
+};
+
+TEST_F(warm_commands, one_line_creates_fifty_at_once_each_with_all_flags) {
+  const auto done = create("vm create job-{1..50} --image base@warm --label run=7 --cold");
+  ASSERT_TRUE(done.ok()) << done.failure.message;
+  ASSERT_EQ(created.size(), 50U);
+  EXPECT_GT(most_open, 10U);
+  EXPECT_EQ(created.back().spec().name(), "job-50");
+  EXPECT_EQ(created.back().spec().image(), "base@warm");
+  EXPECT_EQ(created.back().spec().labels(0).value(), "7");
+  EXPECT_TRUE(created.back().cold());
+}
+
+TEST_F(warm_commands, names_that_bash_has_expanded_are_the_same_and_what_fits_is_made) {
+  const auto done = create("vm create --image base@warm job-1 job-2 job-3", 2);
+  EXPECT_EQ(done.failure.message, "1 of 3 failed, the first: no node can take it");
+  EXPECT_EQ(render_text(done, inv), "job-1: pending, warm\njob-2: pending, warm\n");
+  EXPECT_THAT(render_failure(done, &inv), HasSubstr("job-3: no node can take it"));
+}
+
+TEST_F(warm_commands, nothing_is_created_where_a_name_or_a_flag_is_wrong) {
+  EXPECT_THAT(create("vm create job{1,_2}").failure.message, HasSubstr("job_2"));
+  EXPECT_THAT(create("vm create a b --memory much").failure.message, HasSubstr("--memory"));
+  EXPECT_EQ(create("vm create a b --ip 10.77.0.9").failure.message,
+            "--ip is for one VM, and 2 are named");
+  EXPECT_TRUE(created.empty());
+  EXPECT_EQ(parse_command(*split_words("vm create web --stopped yes")).error().message,
+            "unexpected word \"yes\"");
+  EXPECT_THAT(parse_command(*split_words("vm create --label a=b")).error().message,
+              HasSubstr("needs NAME"));
+}
+
+TEST_F(warm_commands, who_takes_a_memory_hears_what_it_must_not_contain) {
+  auto done = take(2, true);
+  EXPECT_THAT(render_text(done, inv), HasSubstr("128M"));
+  EXPECT_THAT(render_text(done, inv), HasSubstr("must not contain keys, tokens or open sessions"));
+  EXPECT_THAT(render_json(done, &inv), HasSubstr("\"for_copies\":true"));
+  done = take(2, false);
+  EXPECT_THAT(render_text(done, inv), HasSubstr("only VM base itself can continue"));
+  EXPECT_EQ(take(1, true).failure.code, errc::unsupported) << "it would be left out";
+}
+
+}  // namespace
+}  // namespace blixard::repl

@@ -1,0 +1,256 @@
+// A hint that names a command names one that can be typed as it stands: all texts of the program
+// are looked at, `vm list` in backquotes as well as 'vm list' in single ones, and read by the
+// grammar itself. What a text gets while the program runs ("`vm show " + name + "`") counts as a
+// word. The documents are held to the same, and apps/manual/how-to/troubleshooting.md to the
+// program's own words.
+#include <algorithm>
+#include <cctype>
+#include <filesystem>
+#include <fstream>
+#include <regex>
+#include <sstream>
+
+#include "runtime/cli/core/commands.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using strings = std::vector<std::string>;
+
+struct source_text {
+  std::string text;
+  std::ptrdiff_t line = 0;
+};
+
+/// The string literals of a source file. Those that stand behind each other, or that are added to
+/// each other with something in between, are one text.
+class literals {
+ public:
+  explicit literals(std::string_view code) : code_(code) {}
+
+  std::vector<source_text> all() {
+    std::vector<source_text> out;
+    while (skip_to_literal()) {
+      const auto line = std::count(code_.begin(), code_.begin() + at(), '\n') + 1;
+      auto text = literal();
+      while (const auto between = goes_on()) text += *between + literal();
+      out.push_back({std::move(text), line});
+    }
+    return out;
+  }
+
+ private:
+  [[nodiscard]] std::ptrdiff_t at() const { return static_cast<std::ptrdiff_t>(at_); }
+  [[nodiscard]] bool begins(std::string_view text) const {
+    return code_.substr(at_).starts_with(text);
+  }
+
+  bool skip_to_literal() {
+    for (; at_ < code_.size(); ++at_) {
+      if (begins("//")) at_ = std::min(code_.find('\n', at_), code_.size() - 1);
+      if (begins("'\"'") || begins("'\\''"))
+        at_ += begins("'\"'") ? 2 : 3;  // a character
+      else if (code_[at_] == '"')
+        return true;
+    }
+    return false;
+  }
+  std::string literal() {
+    std::string out;
+    for (++at_; at_ < code_.size() && code_[at_] != '"'; ++at_)
+      out += code_[at_] == '\\' ? code_[++at_] : code_[at_];
+    ++at_;
+    return out;
+  }
+  /// What stands for the code up to the next literal, which at_ is moved to; nothing: the text
+  /// ends.
+  std::optional<std::string> goes_on() {
+    const auto next = code_.find('"', at_);
+    if (next == std::string_view::npos) return std::nullopt;
+    std::string between;
+    for (const char c : code_.substr(at_, next - at_))
+      if (std::isspace(static_cast<unsigned char>(c)) == 0) between += c;
+    const bool added = between.size() > 2 && between.front() == '+' && between.back() == '+';
+    if (!between.empty() && (!added || between.find(';') != std::string::npos)) return std::nullopt;
+    at_ = next;
+    return between.empty() ? "" : "x";
+  }
+
+  std::string_view code_;
+  std::size_t at_ = 0;
+};
+
+bool is_noun(const std::string& word) {
+  return std::ranges::any_of(command_table(), [&](const auto& c) { return c.group == word; });
+}
+
+/// What is wrong with a command that a text names; empty: nothing, or it is none.
+std::string fault_of(const std::string& quoted) {
+  const auto words = split_words(quoted);
+  if (!words || words->size() < 2 || !is_noun((*words)[0])) return {};
+  const auto parsed = parse_command(*words);
+  return parsed ? std::string{} : parsed.error().message;
+}
+
+/// What stands between two `quote`s of a text. An apostrophe within a word is none.
+strings quoted_in(const std::string& text, char quote) {
+  const auto in_word = [&](std::size_t at) {
+    return at < text.size() && std::isalnum(static_cast<unsigned char>(text[at])) != 0;
+  };
+  strings out;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    if (text[at] != quote || (at != 0 && in_word(at - 1))) continue;
+    auto end = text.find(quote, at + 1);
+    while (end != std::string::npos && in_word(end + 1)) end = text.find(quote, end + 1);
+    if (end == std::string::npos) break;
+    out.push_back(text.substr(at + 1, end - at - 1));
+    at = end;
+  }
+  return out;
+}
+
+/// Answers of the state machine are remembered for who repeats a command, on all nodes alike: what
+/// the first release says stays as it is.
+constexpr std::string_view for_ever = "choose another name, or see `vm show`";
+
+/// "`vm delete` takes an operator" advises nothing: the command has to exist, and no more.
+bool names_what_is_refused(const std::filesystem::path& file, const std::string& text) {
+  const strings judges{"required_permissions.cpp", "access.cpp", "policies.cpp", "restores.cpp",
+                       "tokens.cpp"};
+  return file.parent_path().filename() == "state" && text.starts_with('`') &&
+         std::ranges::find(judges, file.filename().string()) != judges.end();
+}
+
+TEST(hints, name_commands_that_can_be_typed) {
+  namespace fs = std::filesystem;
+  int seen = 0;
+  for (const std::string folder : {"runtime", "actors", "apps"})
+    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + folder)) {
+      if (file.path().extension() != ".cpp") continue;
+      std::ifstream in(file.path());
+      const std::string code{std::istreambuf_iterator<char>(in), {}};
+      for (const auto& [text, line] : literals(code).all())
+        for (const char quote : {'`', '\''})
+          for (const auto& command : quoted_in(text == for_ever ? "" : text, quote)) {
+            const auto fault = fault_of(command);
+            if (names_what_is_refused(file.path(), text) && fault.find(" needs ") != fault.npos)
+              continue;
+            EXPECT_EQ(fault, "") << file.path() << ":" << line << ": " << text;
+            seen += command.find(' ') != std::string::npos ? 1 : 0;
+          }
+    }
+  EXPECT_GT(seen, 15) << "are the sources there?";
+}
+
+TEST(hints, a_command_that_cannot_be_typed_is_noticed) {
+  const auto texts = literals(
+                         "// \"no\n"
+                         R"(
+      x('"', "see `vm fly " +
+             name(of) + "` now" " or \"then\"", "b");)")
+                         .all();
+  ASSERT_EQ(texts.size(), 2u);
+  EXPECT_EQ(texts[0].text, R"(see `vm fly x` now or "then")");
+  EXPECT_EQ(texts[0].line, 3);
+  EXPECT_EQ(quoted_in(texts[0].text, '`'), strings{"vm fly x"});
+  EXPECT_EQ(quoted_in("the node's disk; 'vm list' isn't", '\''), strings{"vm list"});
+  EXPECT_EQ(fault_of("vm fly"), "unknown command vm fly");
+  EXPECT_EQ(fault_of("vm stop web --hard"), "unknown flag --hard of vm stop");
+  EXPECT_EQ(fault_of("node show"), "node show needs NODE");
+  EXPECT_EQ(fault_of("vm stop web --force"), "");
+  EXPECT_EQ(fault_of("anything else"), "");
+}
+
+// ---------------------------------------------------------------- documents
+
+std::string text_of_file(const std::filesystem::path& path) {
+  std::ifstream in(path);
+  return {std::istreambuf_iterator<char>(in), {}};
+}
+
+/// What a document has in backquotes, and the commands in its blocks.
+strings code_in(const std::string& page) {
+  strings out;
+  std::string text;
+  std::istringstream in(page);
+  bool is_block = false;
+  for (std::string line; std::getline(in, line);) {
+    if (line.starts_with("```"))
+      is_block = !is_block;
+    else if (!is_block)
+      text += line + " ";
+    else if (line.starts_with("blixard "))
+      out.push_back(line);
+  }
+  for (auto& code : quoted_in(text, '`')) out.push_back(std::move(code));
+  return out;
+}
+
+/// As fault_of, of what may be typed in a terminal, too. A document may leave arguments out, as in
+/// `vm create`.
+std::string fault_in_document(std::string code) {
+  for (const std::string program : {"blixard ", "ctl "})
+    if (code.starts_with(program)) code.erase(0, program.size());
+  if (code.starts_with("node --") || code.find("...") != std::string::npos) return {};
+  const auto fault = fault_of(code);
+  return fault.find(" needs ") == std::string::npos ? fault : "";
+}
+
+TEST(documents, name_commands_that_can_be_typed) {
+  namespace fs = std::filesystem;
+  const fs::path root{BLIXARD_SOURCES};
+  std::vector<fs::path> pages{root / "README.md", root / "metrics/alerts/rules.yml"};
+  for (const std::string folder : {"actors", "apps", "metrics", "runtime", "scripts", "tests"})
+    for (const auto& file : fs::recursive_directory_iterator(root / folder))
+      if (file.path().extension() == ".md") pages.push_back(file.path());
+  int commands = 0;
+  for (const auto& page : pages)
+    for (const auto& code : code_in(text_of_file(page))) {
+      EXPECT_EQ(fault_in_document(code), "") << page << ": " << code;
+      commands += code.find(' ') != std::string::npos && is_noun(code.substr(0, code.find(' ')));
+    }
+  EXPECT_GT(commands, 200);
+  EXPECT_EQ(fault_in_document("blixard ctl vm fly"), "unknown command vm fly");
+  EXPECT_EQ(fault_in_document("vm create"), "");
+}
+
+/// All texts of the program, one per line.
+std::string program_texts() {
+  namespace fs = std::filesystem;
+  std::string out;
+  for (const std::string folder : {"messages", "runtime", "actors", "apps"})
+    for (const auto& file : fs::recursive_directory_iterator(BLIXARD_SOURCES "/" + folder))
+      if (file.path().extension() == ".cpp" || file.path().extension() == ".hpp")
+        for (const auto& [text, line] : literals(text_of_file(file.path())).all())
+          out += text + "\n";
+  return out;
+}
+
+/// The page names a symptom as **`words of the program`**; N, NAME and FILE stand for what they
+/// get.
+TEST(documents, say_of_troubles_what_the_program_says) {
+  const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
+  const auto said = program_texts();
+  const std::regex symptom{R"(\*\*`([^`]+)`\*\*)"};
+  const std::regex filled_in{R"((node )?\bN\b( s\b| ms\b| MiB\b)?|\bNAME\b|\bFILE\b|\.\.\.)"};
+  int seen = 0;
+  for (std::sregex_iterator it{page.begin(), page.end(), symptom}, end; it != end; ++it, ++seen) {
+    const auto words = (*it)[1].str();
+    for (std::sregex_token_iterator part{words.begin(), words.end(), filled_in, -1}, last;
+         part != last; ++part)
+      EXPECT_NE(said.find(part->str()), std::string::npos)
+          << "the program does not say \"" << *part << "\": " << words;
+  }
+  EXPECT_GT(seen, 40);
+}
+
+TEST(documents, say_of_each_alert_what_to_do) {
+  const auto page = text_of_file(BLIXARD_SOURCES "/apps/manual/how-to/troubleshooting.md");
+  const auto rules = text_of_file(BLIXARD_SOURCES "/metrics/alerts/rules.yml");
+  const std::regex alert{R"(- alert: (\w+))"};
+  for (std::sregex_iterator it{rules.begin(), rules.end(), alert}, end; it != end; ++it)
+    EXPECT_NE(page.find("`" + (*it)[1].str() + "`"), std::string::npos) << (*it)[1];
+}
+
+}  // namespace
+}  // namespace blixard::repl

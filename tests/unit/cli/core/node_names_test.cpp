@@ -1,0 +1,99 @@
+// Claims about nodes by name: as arguments, and in what people read.
+#include "runtime/cli/core/node_names.hpp"
+
+#include <gmock/gmock.h>
+
+#include "tests/unit/cli/answers.hpp"
+
+namespace blixard::repl {
+namespace {
+
+using test::command;
+using ::testing::HasSubstr;
+
+node_names some() {
+  node_names out;
+  out.add(1, "node-1");
+  out.add(2, "rack-7");
+  out.add(3, "twin");
+  out.add(4, "twin");
+  return out;
+}
+
+TEST(node_names, of_a_node_that_was_given_none_is_its_number) {
+  EXPECT_EQ(some().of(1), "1");
+  EXPECT_EQ(some().of(2), "rack-7");
+  EXPECT_EQ(some().of(9), "9");
+}
+
+TEST(node_names, stand_wherever_a_node_is_wanted) {
+  for (const std::string line : {"node drain rack-7", "vm move web --to rack-7", "node show Rack-7",
+                                 "vm list --node rack-7", "disk list --node=rack-7"}) {
+    auto inv = command(line);
+    EXPECT_TRUE(names_a_node(inv)) << line;
+    ASSERT_TRUE(put_numbers(some(), inv)) << line;
+    EXPECT_FALSE(names_a_node(inv)) << line;
+    EXPECT_TRUE(inv.arg(0) == "2" || inv.value("--to") == "2" || inv.value("--node") == "2")
+        << line;
+  }
+  auto usual = command("node show node-5");
+  ASSERT_TRUE(put_numbers(some(), usual));
+  EXPECT_EQ(usual.arg(0), "5");
+  EXPECT_FALSE(names_a_node(command("node show 2")));
+  EXPECT_FALSE(names_a_node(command("vm show rack-7"))) << "that is a VM";
+  EXPECT_FALSE(names_a_node(command("vm set web --node any"))) << "that is none";
+  EXPECT_TRUE(names_a_node(command("watch vm list --node rack-7")));
+}
+
+TEST(node_names, that_read_as_the_number_of_another_node_do_not_count) {
+  node_names names;
+  names.add(3, "2");
+  names.add(4, "node-2");
+  EXPECT_EQ(names.of(3), "3");
+  EXPECT_EQ(names.of(4), "4");
+  EXPECT_EQ(names.id_of("node-2"), 2U);
+}
+
+TEST(node_names, are_needed_beforehand_by_commands_that_speak_before_they_end) {
+  for (const char* line : {"watch vm list", "vm logs web --follow", "node drain 1"})
+    EXPECT_TRUE(tells_of_nodes_meanwhile(command(line))) << line;
+  EXPECT_FALSE(tells_of_nodes_meanwhile(command("kv get k")));
+}
+
+TEST(node_names, that_are_nobodys_or_of_two_are_refused) {
+  auto none = command("node drain rack-8");
+  EXPECT_EQ(put_numbers(some(), none).error().code, errc::not_found);
+  auto two = command("node drain twin");
+  const auto both = put_numbers(some(), two);
+  ASSERT_FALSE(both);
+  EXPECT_EQ(both.error().code, errc::conflict);
+  EXPECT_THAT(both.error().message, HasSubstr("nodes 3 and 4"));
+}
+
+TEST(node_names, stand_in_sentences_that_nodes_have_written) {
+  EXPECT_EQ(some().in("node 2 is full, node 1 is not; see `node list`"),
+            "node rack-7 is full, node 1 is not; see `node list`");
+  EXPECT_EQ(some().in("on node 2"), "on node rack-7");
+  EXPECT_EQ(some().in(""), "");
+  auto a = test::failed(errc::invalid_state);
+  a.set_message("VM 'web' is pinned to node 2");
+  const auto r = test::result_from(a);
+  EXPECT_TRUE(tells_of_nodes(r));
+  auto inv = command("vm move web");
+  inv.nodes = std::make_shared<const node_names>(some());
+  EXPECT_THAT(render_failure(r, &inv), HasSubstr("is pinned to node rack-7"));
+}
+
+TEST(node_names, are_what_people_read_and_programs_go_on_reading_numbers) {
+  auto a = test::good();
+  *a.mutable_vm() = test::sample_vm();
+  auto inv = command("vm show web");
+  const auto r = test::result_from(a);
+  ASSERT_TRUE(tells_of_nodes(r));
+  inv.nodes = std::make_shared<const node_names>(some());
+  EXPECT_THAT(render_text(r, inv), HasSubstr("rack-7"));
+  EXPECT_EQ(nlohmann::json::parse(render_json(r, &inv))["result"]["node"], 2);
+}
+
+}  // namespace
+}  // namespace blixard::repl

@@ -1,0 +1,334 @@
+// Claims about commands that are more than one request.
+#include "runtime/cli/core/task.hpp"
+
+#include <gmock/gmock.h>
+
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::repl {
+namespace {
+
+using kind = task::step::kind;
+
+task make(const std::string& line, std::uint32_t timeout_ms = 10'000) {
+  return {*parse_command(*split_words(line)), {}, timeout_ms};
+}
+
+task_clock at(std::uint64_t ms) { return {ms, 0}; }
+
+task::step answer(task& t, const pb::Answer& a, task_clock now) {
+  const auto bytes = a.SerializeAsString();
+  return t.on_reply(std::as_bytes(std::span(bytes)), now);
+}
+
+pb::Answer vm_in(pb::Phase phase) {
+  pb::Answer a;
+  a.mutable_vm()->set_phase(phase);
+  return a;
+}
+
+pb::Answer lines(const std::vector<std::string>& text) {
+  pb::Answer a;
+  a.mutable_lines();
+  for (const auto& l : text) a.mutable_lines()->add_lines(l);
+  return a;
+}
+
+TEST(task, an_ordinary_command_is_one_request_with_the_time_that_is_left) {
+  auto t = make("kv get k", 700);
+  const auto s = t.start(at(100));
+  ASSERT_EQ(s.what, kind::send);
+  EXPECT_EQ(s.send.at(0).timeout_ms, 700u);
+  const auto end = answer(t, {}, at(150));
+  EXPECT_EQ(end.what, kind::finish);
+  EXPECT_TRUE(end.result->ok());
+}
+
+TEST(task, its_own_timeout_flag_wins) {
+  EXPECT_EQ(make("kv get k --timeout 0.5", 700).start(at(0)).send.at(0).timeout_ms, 500u);
+  const auto bad = make("kv get k --timeout soon").start(at(0));
+  EXPECT_EQ(bad.what, kind::finish);
+  EXPECT_EQ(bad.result->failure.code, errc::invalid_argument);
+}
+
+TEST(task, bad_values_end_it_before_anything_is_sent) {
+  const auto s = make("vm create we_b").start(at(0));
+  EXPECT_EQ(s.what, kind::finish);
+  EXPECT_EQ(s.result->failure.code, errc::invalid_argument);
+}
+
+TEST(task, what_nobody_would_remember_is_refused_with_an_operation_id) {
+  for (const std::string line : {"cluster join 4 127.0.0.1:7004", "cluster remove 3",
+                                 "cluster transfer 2", "cluster snapshot"}) {
+    task t{*parse_command(*split_words(line)), {"c", 1}, 1000};
+    const auto s = t.start(at(0));
+    ASSERT_EQ(s.what, kind::finish) << line;
+    EXPECT_EQ(s.result->failure.code, errc::unsupported);
+    EXPECT_THAT(s.result->failure.message, testing::HasSubstr(" takes no client and seq"));
+    EXPECT_EQ(make(line).start(at(0)).what, kind::send) << line;
+  }
+  for (const std::string line : {"kv put a b", "node cordon 2", "vm create web", "kv get a"}) {
+    task t{*parse_command(*split_words(line)), {"c", 1}, 1000};
+    EXPECT_EQ(t.start(at(0)).what, kind::send) << line;
+  }
+}
+
+TEST(task, a_command_that_is_too_large_never_leaves_and_hears_the_limit) {
+  invocation inv = *parse_command(*split_words("vm create web --command x"));
+  inv.flags["--env"] = {"A=" + std::string(2'000'000, 'x')};
+  const auto s = task(inv, {}, 1000).start(at(0));
+  ASSERT_EQ(s.what, kind::finish);
+  EXPECT_EQ(s.result->failure.code, errc::too_large);
+  EXPECT_THAT(s.result->failure.hint, testing::HasSubstr("at most 1114112 bytes"));
+}
+
+TEST(task, help_asks_nobody) {
+  const auto s = make("help vm show").start(at(0));
+  ASSERT_EQ(s.what, kind::finish);
+  EXPECT_NE(s.result->text.find("vm show NAME"), std::string::npos);
+  EXPECT_FALSE(make("help nothing").start(at(0)).result->ok());
+}
+
+TEST(wait_vm, goes_on_over_failures_that_only_mean_not_now) {
+  for (const auto code : {errc::no_leader, errc::unavailable, errc::connection_lost, errc::timeout,
+                          errc::leadership_lost, errc::overloaded, errc::not_leader}) {
+    auto t = make("wait vm web");
+    (void)t.start(at(0));
+    const auto s = t.on_reply(tl::unexpected(make_error(code, "")), at(10));
+    EXPECT_EQ(s.what, kind::wait) << to_string(code);
+  }
+  auto t = make("wait vm web");
+  (void)t.start(at(0));
+  const auto s = t.on_reply(tl::unexpected(make_error(errc::permission_denied, "")), at(10));
+  EXPECT_EQ(s.what, kind::finish);
+}
+
+TEST(wait_vm, a_vm_that_does_not_exist_ends_it_unless_that_is_what_is_waited_for) {
+  pb::Answer gone;
+  gone.set_error(static_cast<std::uint32_t>(errc::not_found));
+  auto t = make("wait vm web");
+  (void)t.start(at(0));
+  ASSERT_EQ(answer(t, gone, at(1)).what, kind::send) << "the events may know it as a job";
+  EXPECT_EQ(answer(t, gone, at(1)).result->failure.code, errc::not_found);
+  auto u = make("wait vm web --for=deleted");
+  (void)u.start(at(0));
+  const auto s = answer(u, gone, at(1));
+  ASSERT_EQ(s.what, kind::finish);
+  EXPECT_TRUE(s.result->ok());
+}
+
+TEST(wait_vm, waits_a_minute_by_default_and_no_longer_than_told) {
+  auto t = make("wait vm web");
+  (void)t.start(at(0));
+  EXPECT_EQ(answer(t, vm_in(pb::PHASE_PENDING), at(59'000)).what, kind::wait);
+  const auto s = answer(t, vm_in(pb::PHASE_PENDING), at(60'000));
+  ASSERT_EQ(s.what, kind::finish);
+  EXPECT_EQ(s.result->failure.code, errc::timeout);
+  auto u = make("wait vm web --timeout 2");
+  (void)u.start(at(0));
+  EXPECT_EQ(answer(u, vm_in(pb::PHASE_PENDING), at(2'000)).what, kind::finish);
+}
+
+TEST(wait_vm, what_it_hints_at_can_be_typed_for_a_vm_of_any_tenant) {
+  for (const std::string tenant : {"default", "acme"}) {
+    auto t = make("wait vm web --timeout 1 --tenant " + tenant);
+    (void)t.start(at(0));
+    const auto hint = answer(t, vm_in(pb::PHASE_PENDING), at(1'000)).result->failure.hint;
+    const auto end = hint.find('`', 1);
+    ASSERT_EQ(hint.substr(end), "` says more");
+    const auto typed = parse_command(*split_words(hint.substr(1, end - 1)));
+    ASSERT_TRUE(typed) << hint;
+    EXPECT_EQ(typed->spec->name(), "vm show");
+    EXPECT_EQ(typed->value("--tenant").value_or("default"), tenant);
+  }
+}
+
+TEST(wait_vm, says_the_whole_reason_and_what_helps) {
+  auto t = make("wait vm web --timeout 2");
+  (void)t.start(at(0));
+  auto a = vm_in(pb::PHASE_PENDING);
+  a.mutable_vm()->set_reason("node 1 gave it up: no ker...");
+  a.mutable_vm()->add_rejected()->add_reasons("node 1 gave it up: no kernel, and no other node");
+  a.mutable_vm()->set_fix("make a kernel");
+  const auto s = answer(t, a, at(2'000));
+  ASSERT_EQ(s.what, kind::finish);
+  EXPECT_THAT(s.result->failure.message,
+              testing::EndsWith("pending: node 1 gave it up: no kernel, and no other node"));
+  EXPECT_EQ(s.result->failure.hint, "make a kernel");
+}
+
+TEST(wait_vm, ends_where_the_vm_has_ended_and_nothing_starts_it_again) {
+  auto finished = vm_in(pb::PHASE_STOPPED);
+  finished.mutable_vm()->set_desired(pb::DESIRED_STOPPED);
+  finished.mutable_vm()->set_reason("finished: exited with code 0");
+  auto failed = vm_in(pb::PHASE_FAILED);
+  failed.mutable_vm()->mutable_spec()->mutable_restart()->set_when(pb::RESTART_NEVER);
+  for (const auto& ended : {finished, failed}) {
+    auto t = make("wait vm job");
+    (void)t.start(at(0));
+    const auto s = answer(t, ended, at(1));
+    ASSERT_EQ(s.what, kind::finish);
+    EXPECT_EQ(s.result->failure.code, errc::invalid_state);
+    auto u = make("wait vm job --for=deleted");
+    (void)u.start(at(0));
+    EXPECT_EQ(answer(u, ended, at(1)).what, kind::wait);
+  }
+  auto stopped = finished;  // by somebody, who may start it again
+  stopped.mutable_vm()->clear_reason();
+  auto t = make("wait vm job");
+  (void)t.start(at(0));
+  EXPECT_EQ(answer(t, stopped, at(1)).what, kind::wait);
+}
+
+TEST(watch, runs_the_inner_command_again_and_again) {
+  auto t = make("watch -n 1 vm list");
+  EXPECT_TRUE(t.endless());
+  EXPECT_EQ(t.shown().spec->name(), "vm list");
+  ASSERT_EQ(t.start(at(0)).what, kind::send);
+  const auto s = answer(t, {}, at(10));
+  EXPECT_EQ(s.what, kind::wait);
+  EXPECT_EQ(s.wait_ms, 1000u);
+  EXPECT_TRUE(s.result);
+  EXPECT_EQ(t.on_timer(at(1010)).what, kind::send);
+}
+
+/// The requests of one step, answered; what came of the last one.
+task::step answer_all(task& t, const task::step& asked, std::size_t& sent, const pb::Answer& a) {
+  const auto bytes = a.SerializeAsString();
+  task::step out;
+  for (std::size_t i = 0; i < asked.send.size(); ++i)
+    out = t.on_reply(std::as_bytes(std::span(bytes)), at(1), sent++);
+  return out;
+}
+
+TEST(watch, runs_what_was_typed_however_many_requests_that_is) {
+  pb::Answer vms;
+  for (const int memory : {1, 3, 2}) {
+    auto& spec = *vms.mutable_vms()->add_vms()->mutable_spec();
+    spec.set_name("m" + std::to_string(memory));
+    spec.set_memory_bytes(static_cast<std::uint64_t>(memory));
+  }
+  auto sorted = make("watch vm list --sort memory");
+  auto several = make("watch vm stop a b");
+  std::size_t sorted_sent = 0;
+  std::size_t several_sent = 0;
+  auto a = sorted.start(at(0));
+  auto b = several.start(at(0));
+  for (int run = 0; run < 3; ++run) {
+    const auto listed = answer_all(sorted, a, sorted_sent, vms);
+    ASSERT_EQ(listed.what, kind::wait);
+    EXPECT_EQ(listed.result->answer->vms().vms(0).spec().name(), "m3");
+    EXPECT_EQ(b.send.size(), 2u) << "both";
+    const auto stopped = answer_all(several, b, several_sent, vm_in(pb::PHASE_STOPPED));
+    ASSERT_EQ(stopped.what, kind::wait);
+    EXPECT_EQ(stopped.result->each->size(), 2u);
+    a = sorted.on_timer(at(3000));
+    b = several.on_timer(at(3000));
+  }
+  EXPECT_TRUE(make("watch disk list").start(at(0)).what == kind::send);
+}
+
+TEST(watch, what_is_watched_has_flags_of_its_own) {
+  EXPECT_EQ(make("watch vm list -o json").shown().value("-o"), "json");
+  EXPECT_EQ(make("watch -o json vm list").shown().value("-o"), "json");
+  EXPECT_EQ(make("watch kv get k --timeout 1").start(at(0)).send.at(0).timeout_ms, 1000u);
+  EXPECT_EQ(make("watch --timeout 20 kv get k").start(at(0)).send.at(0).timeout_ms, 20'000u);
+}
+
+TEST(watch, refuses_what_cannot_be_watched) {
+  for (const std::string line :
+       {"watch quit", "watch watch vm list", "watch help", "watch bogus", "watch wait vm web",
+        "watch -n x vm list", "watch -n 0 vm list", "watch vm logs web --follow"})
+    EXPECT_EQ(make(line).start(at(0)).result->failure.code, errc::invalid_argument) << line;
+}
+
+TEST(follow, shows_each_line_once) {
+  auto t = make("vm logs web --follow");
+  ASSERT_EQ(t.start(at(0)).what, kind::send);
+  auto s = answer(t, lines({"a", "b"}), at(1));
+  EXPECT_EQ(lines_of(*s.result), (std::vector<std::string>{"a", "b"}));
+  (void)t.on_timer(at(301));
+  s = answer(t, lines({"a", "b"}), at(302));
+  EXPECT_FALSE(s.result);
+  (void)t.on_timer(at(602));
+  s = answer(t, lines({"b", "c", "d"}), at(603));
+  EXPECT_EQ(lines_of(*s.result), (std::vector<std::string>{"c", "d"}));
+}
+
+pb::Answer console(const std::vector<std::string>& text, const std::string& next,
+                   std::uint64_t node = 1) {
+  auto a = lines(text);
+  a.set_node(node);
+  a.mutable_lines()->set_next(next);
+  return a;
+}
+
+TEST(follow, asks_for_what_came_since_the_answer_before) {
+  auto t = make("vm logs web -n 2 --follow");
+  (void)t.start(at(0));
+  EXPECT_EQ(lines_of(*answer(t, console({"x", "x"}, "p1"), at(1)).result).size(), 2u);
+  const auto asked = t.on_timer(at(301));
+  pb::Query q;
+  const auto& body = asked.send.at(0).body;
+  ASSERT_TRUE(q.ParseFromArray(body.data(), static_cast<int>(body.size())));
+  EXPECT_EQ(q.vm_logs().after(), "p1");
+  EXPECT_EQ(lines_of(*answer(t, console({"x", "x", "x"}, "p2"), at(302)).result).size(), 3u);
+  EXPECT_FALSE(answer(t, console({}, "p2"), at(602)).result);
+}
+
+TEST(follow, a_line_that_has_no_end_yet_goes_on_with_the_next_answer) {
+  const auto inv = *parse_command(*split_words("vm logs web --follow"));
+  auto t = make("vm logs web --follow");
+  (void)t.start(at(0));
+  auto a = console({"a", "login: "}, "p1");
+  a.mutable_lines()->set_partial(true);
+  auto text = render_text(*answer(t, a, at(1)).result, inv);
+  text += render_text(*answer(t, console({"root", "b"}, "p2"), at(2)).result, inv);
+  EXPECT_EQ(text, "a\nlogin: root\nb\n");
+}
+
+TEST(follow, says_when_nobody_answers_and_where_the_vm_went) {
+  auto t = make("vm logs web --follow");
+  (void)t.start(at(0));
+  (void)answer(t, console({"a"}, "p1"), at(1));
+  const auto lost = tl::unexpected(make_error(errc::connection_lost, "gone"));
+  EXPECT_THAT(t.on_reply(lost, at(2)).note, testing::HasSubstr("no answer about web (gone)"));
+  EXPECT_EQ(t.on_reply(lost, at(3)).note, "") << "once is enough";
+  const auto nowhere = tl::unexpected(make_error(errc::invalid_state, "it is on no node"));
+  EXPECT_EQ(t.on_reply(nowhere, at(3)).what, kind::wait) << "it waits for another node";
+  auto moved = console({"b"}, "q1", 2);
+  moved.mutable_lines()->set_skipped(true);
+  const auto s = answer(t, moved, at(4));
+  EXPECT_EQ(s.note, "web moved from node 1 to node 2; its console there:");
+  EXPECT_EQ(lines_of(*s.result), std::vector<std::string>{"b"});
+  moved.mutable_lines()->set_next("q2");
+  EXPECT_THAT(answer(t, moved, at(5)).note, testing::HasSubstr("lines are missing here"));
+}
+
+TEST(follow, without_the_flag_logs_are_one_answer) {
+  auto t = make("vm logs web");
+  EXPECT_FALSE(t.endless());
+  (void)t.start(at(0));
+  EXPECT_EQ(answer(t, lines({"a"}), at(1)).what, kind::finish);
+}
+
+TEST(logs, that_are_not_all_that_was_asked_for_say_so) {
+  auto t = make("vm logs web -n 100000");
+  (void)t.start(at(0));
+  EXPECT_EQ(answer(t, lines({"a"}), at(1)).note, "");
+  const auto full = answer(t, lines(std::vector<std::string>(41'930, std::string(68, 'x'))), at(1));
+  EXPECT_EQ(full.note, "only the last 41930 lines fit in one answer");
+}
+
+TEST(new_lines, are_what_follows_the_longest_overlap) {
+  using v = std::vector<std::string>;
+  EXPECT_EQ(new_lines({}, {"a"}), v{"a"});
+  EXPECT_EQ(new_lines({"a"}, {"a"}), v{});
+  EXPECT_EQ(new_lines({"a", "b", "a"}, {"a", "b", "a", "c"}), v{"c"});
+  EXPECT_EQ(new_lines({"x", "a", "b"}, {"a", "b", "c"}), v{"c"});
+  EXPECT_EQ(new_lines({"a", "b"}, {"c", "d"}), (v{"c", "d"}));
+  EXPECT_EQ(new_lines({"a"}, {}), v{});
+}
+
+}  // namespace
+}  // namespace blixard::repl

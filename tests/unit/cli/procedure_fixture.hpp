@@ -1,0 +1,62 @@
+// Runs a command of several requests against a node that a test plays.
+#pragma once
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <deque>
+#include <functional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/cli/core/procedure.hpp"
+
+namespace blixard::repl {
+
+/// A task and a node that answers it: `answers` makes the answer to each request.
+class procedure_test : public testing::Test {
+ protected:
+  using answer_fn = std::function<pb::Answer(const request&)>;
+
+  /// Runs `line` to its end; a question is answered with `yes`, after `thinks_ms`.
+  command_result run(const std::string& line, const answer_fn& answer, bool yes = true,
+                     asker who = asker::person) {
+    using kind = task::step::kind;
+    inv = *parse_command(*split_words(line));
+    task t(inv, {}, 10'000, who);
+    std::deque<std::pair<std::size_t, request>> open;
+    std::size_t sent = 0;
+    auto s = t.start({++now_ms, 0});
+    while (s.what != kind::finish) {
+      if (!s.note.empty()) notes.push_back(s.note);
+      for (auto& r : s.send) open.emplace_back(sent++, std::move(r));
+      most_open = std::max(most_open, open.size());
+      if (s.what == kind::ask) {
+        questions.push_back(s.question);
+        now_ms += thinks_ms;
+        s = t.on_choice(yes, {++now_ms, 0});
+      } else if (s.what == kind::send && !open.empty()) {
+        const auto [which, r] = std::move(open.front());
+        open.pop_front();
+        const auto bytes = answer(r).SerializeAsString();
+        s = t.on_reply(std::as_bytes(std::span(bytes)), {++now_ms, 0}, which);
+      } else {
+        now_ms += s.wait_ms;
+        s = t.on_timer({now_ms, 0});
+      }
+    }
+    return std::move(*s.result);
+  }
+
+  invocation inv;
+  std::vector<std::string> questions;
+  std::vector<std::string> notes;
+  std::size_t most_open = 0;
+  std::uint64_t thinks_ms = 0;
+  std::uint64_t now_ms = 1000;
+};
+
+}  // namespace blixard::repl

@@ -1,0 +1,87 @@
+// The way to a screen, with a node that the test plays.
+#include "runtime/cli/shell/screen_link.hpp"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "tests/unit/cli/shell/scripted_port.hpp"
+
+namespace blixard::shell {
+namespace {
+
+struct way_to_screen : ::testing::Test {
+  test::scripted_port node;
+  screen_link way{node, {}};
+  std::uint64_t now_ms = 1;
+
+  [[nodiscard]] pb::ScreenCall asked(std::size_t index) const {
+    const auto& body = node.calls.at(index).what.body;
+    pb::Query q;
+    EXPECT_TRUE(q.ParseFromArray(body.data(), static_cast<int>(body.size())));
+    return q.screen();
+  }
+  void answer(std::size_t index, const std::string& data, std::uint64_t taken_bytes = 0) {
+    pb::Answer a;
+    a.mutable_screen()->set_data(data);
+    a.mutable_screen()->set_bytes(taken_bytes);
+    node.answer(index, a);
+  }
+  void open() {
+    way.go_on(now_ms, true);
+    answer(0, "");
+  }
+  void wait_for_next_try(bool has_room) {
+    way.go_on(now_ms, has_room);
+    ASSERT_TRUE(node.calls.empty());
+    way.go_on(now_ms = way.due_ms(now_ms), has_room);
+  }
+};
+
+TEST_F(way_to_screen, asks_for_more_only_when_its_owner_has_room) {
+  open();
+  way.go_on(now_ms, true);
+  answer(0, "RFB");
+  EXPECT_EQ(way.take_output(), "RFB");
+  way.go_on(now_ms, false);
+  EXPECT_TRUE(node.calls.empty());
+  way.go_on(now_ms, true);
+  EXPECT_EQ(asked(0).offset(), 3U);
+}
+
+TEST_F(way_to_screen, sends_keys_again_from_where_they_are_known_to_have_arrived) {
+  open();
+  way.add_input("abc");
+  way.go_on(now_ms, false);
+  node.fail(0, errc::connection_lost);
+  wait_for_next_try(false);
+  EXPECT_EQ(asked(0).data(), "abc");
+  answer(0, "", 2);
+  way.go_on(now_ms, false);
+  EXPECT_EQ(asked(0).offset(), 2U);
+  EXPECT_EQ(asked(0).data(), "c");
+}
+
+TEST_F(way_to_screen, gives_up_when_nobody_answers_for_long) {
+  open();
+  way.go_on(now_ms, true);
+  node.fail(0, errc::timeout);
+  wait_for_next_try(true);
+  node.fail(0, errc::timeout);
+  way.go_on(now_ms + screen_link::patience_ms, true);
+  ASSERT_TRUE(way.end());
+  EXPECT_EQ(way.end()->code, errc::timeout);
+}
+
+TEST_F(way_to_screen, asks_the_leader_before_it_believes_that_there_is_no_such_vm) {
+  for (const auto kind : {frame_kind::local, frame_kind::query}) {
+    EXPECT_FALSE(way.end());
+    way.go_on(now_ms, true);
+    EXPECT_EQ(node.calls.at(0).what.kind, kind);
+    node.fail(0, errc::not_found);
+  }
+  EXPECT_TRUE(way.end());
+}
+
+}  // namespace
+}  // namespace blixard::shell

@@ -1,0 +1,2 @@
+# Features whose tests span several libraries.
+blixard_subdirectories()

@@ -1,0 +1,243 @@
+// Jobs in the replicated state, and when a leader says that a time is up.
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "messages/domain/vm_job.hpp"
+#include "runtime/consensus/controllers/expiry_controller.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::from_text;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+constexpr const char* goes_at_exit = "on_exit: ON_EXIT_DELETE restart { when: RESTART_NEVER }";
+constexpr const char* exits_with_3 =
+    "why { code: SAID said: 'exited' then { code: STAYS_FAILED } } "
+    "end { exit_code: 3 output: ['a', 'b'] }";
+
+struct jobs : testing::named_disks {
+  consensus::expiry_requests leader;
+  std::uint64_t now_s = 1000;
+  std::int64_t calendar_ahead_s = 0;  // the leader's, of that of the commands
+
+  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  /// It runs, and has written to a disk with two copies.
+  void create(const std::string& spec) {
+    const auto a = does(
+        "vm_create { uuid: 'aaaaaaaaaaaaaaaa' disk_id: 'bbbbbbbbbbbbbbbb' spec { name: 'job' "
+        "backend: BACKEND_QEMU desired: DESIRED_STOPPED disk_bytes: 1073741824 " +
+        spec + " } }");
+    ASSERT_EQ(a.message(), "");
+    run_well("job");
+    pass(0);
+  }
+  errc set(const std::string& what) {
+    const auto code = code_of(does("vm_set { name: 'job' " + what + " }"));
+    pass(0);
+    return code;
+  }
+  void node_says(pb::Phase phase, const std::string& more) {
+    auto one = f.one_of("job", phase);
+    one.MergeFrom(from_text<pb::VmReport::One>(more));
+    EXPECT_THAT(f.report(f.vm("job").node(), one).lines().lines(), IsEmpty());
+  }
+  /// What the leader asks for after so long.
+  std::vector<slice> due_after(std::uint64_t seconds) {
+    now_s += seconds;
+    f.clock_ms += static_cast<std::int64_t>(seconds) * 1000;
+    const consensus::expiry_requests::moment at{f.clock_ms + calendar_ahead_s * 1000,
+                                                now_s * 1'000'000'000};
+    if (const auto vm = f.sm.vm("default", "job")) leader.changed(vm_id{vm->id()});
+    leader.follow(f.sm, true, at);
+    return leader.due(f.sm, at);
+  }
+  void pass(std::uint64_t seconds) {
+    for (const auto& c : due_after(seconds)) f.apply_bytes(c.text());
+  }
+  void SetUp() override {
+    named_disks::SetUp();
+    pass(0);
+    pass(10);  // it has caught up
+  }
+
+  [[nodiscard]] bool is_there() const { return f.sm.vm("default", "job") != nullptr; }
+  [[nodiscard]] bool stays() const {
+    return is_there() && f.vm("job").desired() != pb::DESIRED_DELETED;
+  }
+  [[nodiscard]] int in_trash() const {
+    return f.ask(from_text<pb::Query>("trash_list {}")).trash().items_size();
+  }
+  [[nodiscard]] std::vector<pb::Event> ends() const {
+    const auto a = f.ask(from_text<pb::Query>("event_list { kinds: 'vm.job_ended' }"));
+    return {a.events().items().begin(), a.events().items().end()};
+  }
+};
+
+TEST_F(jobs, go_for_good_when_their_time_is_up_and_leave_attached_disks) {
+  create("ttl_seconds: 600");
+  stop("job");
+  ASSERT_EQ(code_of(create_disk("data")), errc::ok);
+  ASSERT_EQ(code_of(attach("data", "job")), errc::ok);
+  pass(599);
+  EXPECT_TRUE(stays());
+  pass(1);
+  EXPECT_FALSE(stays());
+  node_says(pb::PHASE_DELETING, "gone: true end { output: 'half way' }");
+  EXPECT_FALSE(is_there());
+  EXPECT_EQ(in_trash(), 0);
+  EXPECT_NE(removals(), 0U) << "the other copy goes, too";
+  EXPECT_EQ(code_of(show("data")), errc::ok);
+  ASSERT_EQ(ends().size(), 1U);
+  EXPECT_EQ(ends()[0].text(), "job: had not ended when its time was up");
+  EXPECT_THAT(ends()[0].why().names(), ElementsAre("half way"));
+}
+
+TEST_F(jobs, whose_nodes_are_down_go_all_the_same) {
+  create("ttl_seconds: 600");
+  for (const std::uint64_t id : {1, 2, 3}) f.node_down(id, id * 100);
+  pass(600);
+  EXPECT_FALSE(is_there());
+  EXPECT_EQ(allocated(), 0U);
+  EXPECT_NE(removals(), 0U);
+  EXPECT_EQ(ends().size(), 1U);
+}
+
+TEST_F(jobs, do_not_go_by_the_calendar_of_a_leader_that_saw_them_come) {
+  for (const std::int64_t ahead_s : {86'400, -86'400}) {
+    calendar_ahead_s = ahead_s;
+    create("ttl_seconds: 600");
+    pass(599);
+    EXPECT_TRUE(stays());
+    pass(1);
+    EXPECT_FALSE(stays());
+    say_gone("job");
+  }
+}
+
+TEST_F(jobs, that_a_leader_finds_go_by_its_calendar_once_that_can_be_set) {
+  create("ttl_seconds: 3600");
+  pass(1000);
+  leader = {};
+  calendar_ahead_s = 86'400;
+  pass(0);
+  pass(119);
+  EXPECT_TRUE(stays());
+  calendar_ahead_s = 0;
+  pass(2480);
+  EXPECT_TRUE(stays());
+  pass(1);
+  EXPECT_FALSE(stays());
+}
+
+TEST_F(jobs, are_asked_for_again_and_a_late_request_deletes_none_with_another_time) {
+  create("ttl_seconds: 600");
+  EXPECT_EQ(due_after(600).size(), 1U);
+  EXPECT_THAT(due_after(0), IsEmpty());
+  const auto late = due_after(1);
+  ASSERT_EQ(late.size(), 1U);
+  ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 600 }"), errc::ok);
+  EXPECT_EQ(code_of(*f.apply_bytes(late[0].text()).answer), errc::conflict);
+  EXPECT_EQ(f.vm("job").lifetime().ends_ms(), f.clock_ms + 600'000);
+  pass(599);
+  ASSERT_EQ(set("fields: 63"), errc::ok);
+  pass(100'000);
+  EXPECT_TRUE(stays());
+  EXPECT_FALSE(f.vm("job").has_lifetime());
+}
+
+TEST_F(jobs, go_when_they_have_ended_and_leave_one_event) {
+  create(goes_at_exit);
+  node_says(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_FALSE(stays());
+  node_says(pb::PHASE_DELETING, "gone: true end { exit_code: 3 }");
+  EXPECT_EQ(allocated(), 0U);
+  EXPECT_EQ(in_trash(), 0);
+  ASSERT_EQ(ends().size(), 1U);
+  EXPECT_EQ(ends()[0].text(), "job: ended with exit code 3");
+  EXPECT_THAT(ends()[0].why().names(), ElementsAre("a", "b"));
+}
+
+TEST_F(jobs, stay_when_they_are_stopped_or_tried_again) {
+  create("on_exit: ON_EXIT_DELETE");
+  node_says(pb::PHASE_FAILED, "why { code: SAID said: 'exited' then { code: RESTARTS } }");
+  EXPECT_TRUE(stays());
+  ASSERT_EQ(code_of(act("job", pb::VM_STOP)), errc::ok);
+  node_says(pb::PHASE_STOPPED, "finished: true end { exit_code: 0 }");
+  EXPECT_TRUE(stays());
+  ASSERT_EQ(code_of(act("job", pb::VM_START)), errc::ok);
+  node_says(pb::PHASE_FAILED, "gave_up: true end { exit_code: 1 }");
+  EXPECT_FALSE(stays()) << "no other node gets it";
+}
+
+TEST_F(jobs, with_a_time_alone_stay_behind_each_end) {
+  create("ttl_seconds: 600 restart { when: RESTART_NEVER }");
+  for (int run = 0; run < 2; ++run) {
+    node_says(pb::PHASE_FAILED, exits_with_3);
+    node_says(pb::PHASE_FAILED, exits_with_3);
+    EXPECT_EQ(job_exit_code(f.vm("job").lifetime().end()), 3U);
+    ASSERT_EQ(code_of(act("job", pb::VM_START)), errc::ok);
+    EXPECT_FALSE(f.vm("job").lifetime().has_end());
+  }
+  EXPECT_EQ(ends().size(), 2U);
+}
+
+TEST_F(jobs, are_not_deleted_for_an_end_before_the_flag) {
+  create("restart { when: RESTART_NEVER }");
+  node_says(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_THAT(ends(), IsEmpty());
+  ASSERT_EQ(set("fields: 64 spec { on_exit: ON_EXIT_DELETE }"), errc::ok);
+  node_says(pb::PHASE_FAILED, exits_with_3);
+  EXPECT_TRUE(stays());
+}
+
+TEST_F(jobs, that_were_other_vms_go_to_the_trash_and_come_back_to_stay) {
+  create("");
+  ASSERT_EQ(set("fields: 63 spec { ttl_seconds: 10 }"), errc::ok);
+  pass(10);
+  say_gone("job");
+  EXPECT_EQ(in_trash(), 1);
+  ASSERT_EQ(does("vm_undelete { which { name: 'job' } }").message(), "");
+  pass(100'000);
+  EXPECT_TRUE(stays());
+  EXPECT_FALSE(is_job(f.vm("job").spec()));
+}
+
+TEST_F(jobs, are_none_when_they_come_from_a_backup_or_a_former_cluster) {
+  const auto back = does(
+      "vm_create { restored {} spec { name: 'back' ttl_seconds: 1 on_exit: ON_EXIT_DELETE } }");
+  ASSERT_EQ(back.message(), "");
+  EXPECT_FALSE(is_job(back.vm().spec()) || back.vm().has_lifetime());
+  create("ttl_seconds: 600");
+  f.sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}, .unix_ms = f.clock_ms});
+  EXPECT_FALSE(is_job(f.vm("job").spec()) || f.vm("job").has_lifetime());
+  EXPECT_THAT(due_after(600), IsEmpty());
+}
+
+TEST_F(jobs, keep_the_end_of_more_output_than_an_event_holds) {
+  create(goes_at_exit);
+  std::string lines;
+  for (int i = 0; i < 50; ++i) lines += "output: '" + std::string(200, 'x') + "' ";
+  node_says(pb::PHASE_FAILED, "why { code: SAID said: '" + std::string(4000, 'y') + "' } end { " +
+                                  lines + "output: 'last' }");
+  ASSERT_EQ(ends().size(), 1U);
+  const auto why = ends()[0].why();
+  ASSERT_EQ(why.names_size(), 9);
+  EXPECT_EQ(why.names(8), "last");
+  EXPECT_THAT(ends()[0].text(), HasSubstr("without an exit code: yyy"));
+}
+
+TEST_F(jobs, that_could_never_end_are_refused) {
+  create(goes_at_exit);
+  EXPECT_EQ(set("fields: 14 spec { restart { when: RESTART_ALWAYS } }"), errc::invalid_argument);
+  EXPECT_EQ(set("fields: 63 spec { ttl_seconds: 40000000 }"), errc::invalid_argument);
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,173 @@
+// Claims about what a leader asks for by itself: places for VMs that have none, and VMs that leave
+// a node that drains.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "messages/proto.hpp"
+#include "runtime/consensus/controllers/placement_controller.hpp"
+#include "runtime/consensus/controllers/replica_controller.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+using state::testing::code_of;
+using state::testing::fixture;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+constexpr std::uint64_t ms = 1'000'000;
+
+struct leader : ::testing::Test {
+  fixture f;
+  std::uint64_t now_ns = 5000 * ms;
+
+  void come(std::uint64_t id) {
+    auto n = fixture::node_of(id);
+    n.set_level(1);
+    n.set_disk(id * 100);
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+  }
+  void create(const std::string& name, std::uint64_t node, std::uint32_t priority = 500) {
+    auto spec = fixture::spec_of(name);
+    spec.set_priority(priority);
+    ASSERT_EQ(code_of(f.create(spec, node)), errc::ok);
+  }
+};
+
+struct places : leader {
+  place_requests asked;
+
+  std::vector<std::string> due(std::int64_t wall_ms = 1234) {
+    std::vector<std::string> out;
+    for (const auto& p : asked.due(f.sm, wall_ms, now_ns)) out.push_back(p.vm->spec().name());
+    return out;
+  }
+};
+
+TEST_F(places, are_asked_for_once_until_something_changes) {
+  come(1);
+  create("web", 1);
+  f.node_down(1);
+  EXPECT_THAT(due(), ElementsAre("web"));
+  EXPECT_THAT(due(), IsEmpty());
+  come(2);  // it may fit now
+  EXPECT_THAT(due(), ElementsAre("web"));
+  EXPECT_THAT(due(), IsEmpty());
+  asked.ask_again();  // the plan was lost on its way
+  EXPECT_THAT(due(), ElementsAre("web"));
+}
+
+TEST_F(places, of_many_vms_are_asked_for_in_turns) {
+  auto big = fixture::node_of(1, 10'000, 10'000 * state::testing::GiB);
+  ASSERT_EQ(code_of(f.register_node(big)), errc::ok);
+  const auto many = place_requests::per_tick + 10;
+  for (std::size_t i = 0; i < many; ++i) create("vm" + std::to_string(i), 1);
+  f.node_down(1);
+  EXPECT_EQ(due().size(), place_requests::per_tick);
+  EXPECT_EQ(due().size(), 10U);
+}
+
+struct drain : leader {
+  copy_requests asked{600'000};
+
+  void SetUp() override {
+    come(1);
+    come(2);
+    pb::Command level;
+    level.mutable_cluster_level()->set_level(1);
+    ASSERT_EQ(code_of(f.run(level)), errc::ok);
+    create("low", 1, 100);
+    create("high", 1, 900);
+    create("usual", 1, 500);
+    drain_first(true);
+  }
+  void drain_first(bool on) {
+    pb::Command c;
+    c.mutable_node_drain()->set_node(1);
+    c.mutable_node_drain()->set_drain(on);
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  std::vector<pb::Command> due() {
+    std::vector<pb::Command> out;
+    for (const auto& bytes : asked.due(f.sm, 1234, now_ns))
+      EXPECT_TRUE(parse(out.emplace_back(), bytes));
+    return out;
+  }
+  static std::vector<std::string> names(const std::vector<pb::Command>& all) {
+    std::vector<std::string> out;
+    out.reserve(all.size());
+    for (const auto& c : all) out.push_back(c.vm_move().name());
+    return out;
+  }
+};
+
+TEST_F(drain, takes_the_most_important_vms_first_and_few_at_a_time) {
+  const auto first = due();
+  EXPECT_THAT(names(first), ElementsAre("high", "usual"));
+  EXPECT_THAT(due(), IsEmpty());
+  for (const auto& move : first) EXPECT_EQ(code_of(f.run(move)), errc::ok);
+  now_ns += 1000 * ms;
+  EXPECT_THAT(due(), IsEmpty()) << "both are on their way";
+  for (const auto* name : {"high", "usual"}) {
+    f.observe(name, pb::PHASE_STOPPED);
+    ASSERT_NE(f.vm(name).node(), 1U) << name;
+  }
+  now_ns += 3000 * ms;
+  EXPECT_THAT(due(), IsEmpty()) << "both still start there";
+  f.observe("high", pb::PHASE_RUNNING);
+  EXPECT_THAT(names(due()), ElementsAre("low"));
+}
+
+TEST_F(drain, two_of_one_service_are_never_down_at_once) {
+  drain_first(false);
+  come(3);
+  for (const std::uint64_t node : {1, 2}) {
+    auto spec = fixture::spec_of("replica" + std::to_string(node));
+    spec.set_priority(1000);
+    spec.mutable_placement()->set_anti_affinity_group("db");
+    ASSERT_EQ(code_of(f.create(spec, node)), errc::ok);
+    f.observe(spec.name(), pb::PHASE_RUNNING);
+  }
+  pb::Command second;
+  second.mutable_node_drain()->set_node(2);
+  second.mutable_node_drain()->set_drain(true);
+  ASSERT_EQ(code_of(f.run(second)), errc::ok);
+  drain_first(true);
+  const auto first = due();
+  ASSERT_THAT(names(first), ::testing::Contains("replica1"));
+  EXPECT_THAT(names(first), ::testing::Not(::testing::Contains("replica2")));
+  for (const auto& move : first) f.run(move);
+  f.observe("replica1", pb::PHASE_STOPPED);
+  ASSERT_EQ(f.vm("replica1").node(), 3U);
+  now_ns += 3000 * ms;
+  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other starts";
+  come(4);
+  f.observe("replica1", pb::PHASE_FAILED);
+  now_ns += 3000 * ms;
+  EXPECT_THAT(names(due()), ::testing::Not(::testing::Contains("replica2"))) << "the other failed";
+  f.observe("replica1", pb::PHASE_RUNNING);
+  now_ns += 3000 * ms;
+  EXPECT_THAT(names(due()), ::testing::Contains("replica2"));
+}
+
+TEST_F(drain, vms_that_no_other_node_has_room_for_hold_up_nobody) {
+  drain_first(false);
+  auto large = fixture::node_of(1, 100);
+  large.set_level(1);
+  large.set_disk(100);
+  large.set_incarnation(2);
+  ASSERT_EQ(code_of(f.register_node(large)), errc::ok);
+  for (std::size_t i = 0; i < 2 * state::usual_moves_at_once; ++i) {
+    auto spec = fixture::spec_of("wide" + std::to_string(i));
+    spec.set_priority(1000);
+    spec.set_vcpus(fixture::node_of(2).capacity().vcpus() + 1);
+    ASSERT_EQ(code_of(f.create(spec, 1)), errc::ok);
+  }
+  drain_first(true);
+  EXPECT_THAT(names(due()), ElementsAre("high", "usual"));
+}
+
+}  // namespace
+}  // namespace blixard::consensus

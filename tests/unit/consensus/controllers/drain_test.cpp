@@ -1,0 +1,292 @@
+// Claims about drains as a whole: the leader's requests, and what the state makes of them.
+#include <gmock/gmock.h>
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "messages/proto.hpp"
+#include "runtime/consensus/controllers/drain_controller.hpp"
+#include "runtime/state/rules/cluster/drains.hpp"
+#include "tests/unit/state/live_cluster.hpp"
+
+namespace blixard::state::testing {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+struct a_drained_node : live_cluster {
+  consensus::drain_requests leader;
+  std::uint64_t now_ns = 0;
+
+  void SetUp() override {
+    for (const std::uint64_t id : {1, 2, 3}) come(id);
+  }
+  /// The VMs that the leader moves in its next tick.
+  std::vector<std::string> tick() {
+    std::vector<std::string> out;
+    for (const auto& bytes : leader.due(f.sm, f.clock_ms, now_ns += 3'000'000'000)) {
+      pb::Command c;
+      EXPECT_TRUE(parse(c, bytes));
+      EXPECT_EQ(f.run(c).message(), "");
+      out.push_back(c.vm_move().name());
+    }
+    return out;
+  }
+  void all_move() {
+    for (auto moving = tick(); !moving.empty(); moving = tick())
+      for (const auto& name : moving) {
+        leaves(name);
+        arrives(name);
+      }
+  }
+  std::uint64_t drain() { return give("node_drain { node: 1 drain: true }").index(); }
+  std::uint64_t bring_back() { return give("node_drain { node: 1 back: true }").index(); }
+  void host_stops(bool evacuate) {
+    ASSERT_EQ(give("node_lease { node: 1 incarnation: 1 lease_seconds: 100 evacuate: " +
+                   std::to_string(static_cast<int>(evacuate)) + " }")
+                  .message(),
+              "");
+  }
+  /// Empty: it is over.
+  pb::Task task(std::uint64_t id) const {
+    const auto a = f.ask(from_text<pb::Query>("task_show: " + std::to_string(id)));
+    return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
+  }
+  std::string end_of(std::uint64_t id) const {
+    const auto all = f.ask(from_text<pb::Query>("event_list {}"));
+    std::string out;
+    for (const auto& e : all.events().items())
+      if (e.name() == std::to_string(id)) out = e.text().substr(e.text().find(": ") + 2);
+    return out;
+  }
+};
+
+TEST_F(a_drained_node, is_done_when_what_left_it_runs) {
+  runs("live", 1, "priority: 900");
+  runs("cold", 1, "cpu: 'host'");
+  const auto id = drain();
+  ASSERT_THAT(tick(), ElementsAre("live", "cold"));
+  EXPECT_TRUE(f.vm("live").moving().live());
+  EXPECT_TRUE(f.vm("live").moving().else_cold());
+  EXPECT_FALSE(f.vm("cold").moving().live());
+  for (const auto* name : {"live", "cold"}) leaves(name);
+  EXPECT_THAT(task(id).waiting(),
+              ElementsAre("live does not run yet on node 2", "cold does not run yet on node 3"));
+  arrives("live");
+  f.observe("cold", pb::PHASE_FAILED);
+  EXPECT_THAT(task(id).waiting(), ElementsAre("cold has failed on node 3"));
+  EXPECT_EQ(task(id).vms_done(), 1U);
+  arrives("cold");
+  EXPECT_EQ(end_of(id), "drain node 1 is done");
+}
+
+TEST_F(a_drained_node, does_not_wait_for_a_vm_that_had_failed_before) {
+  runs("broken", 1);
+  f.observe("broken", pb::PHASE_FAILED);
+  const auto id = drain();
+  tick();
+  leaves("broken");
+  f.observe("broken", pb::PHASE_FAILED);
+  EXPECT_EQ(end_of(id), "drain node 1 is done");
+}
+
+TEST_F(a_drained_node, has_so_many_vms_on_their_way_also_under_another_leader) {
+  for (const auto* name : {"a", "b", "c", "d", "e"}) runs(name, 1);
+  EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 33 }")), errc::invalid_argument);
+  EXPECT_EQ(code_of(give("cluster_set { moves_at_once: 0 }")), errc::invalid_argument);
+  give("cluster_set { moves_at_once: 3 }");
+  drain();
+  ASSERT_THAT(tick(), ElementsAre("a", "b", "c"));
+  for (const auto* name : {"a", "b"}) leaves(name);
+  leader = {};
+  EXPECT_THAT(tick(), IsEmpty());
+  arrives("b");
+  EXPECT_THAT(tick(), ElementsAre("d"));
+}
+
+TEST_F(a_drained_node, keeps_its_bound_where_the_log_is_slow) {
+  for (const auto* name : {"a", "b", "c", "d"}) runs(name, 1);
+  drain();
+  std::vector<pb::Command> asked;
+  for (const std::uint64_t at_ns : {1'000'000'000, 1'500'000'000})
+    for (const auto& bytes : leader.due(f.sm, f.clock_ms, at_ns))
+      ASSERT_TRUE(parse(asked.emplace_back(), bytes));
+  std::vector<errc> answers;
+  answers.reserve(asked.size());
+  for (const auto& c : asked) answers.push_back(code_of(f.run(c)));
+  ASSERT_THAT(answers, ElementsAre(errc::ok, errc::ok, errc::conflict, errc::conflict));
+  give("node_drain { node: 1 }");
+  EXPECT_EQ(code_of(f.run(asked.back())), errc::conflict) << "the drain is over";
+  EXPECT_EQ(f.vm("d").move_to(), 0U);
+}
+
+TEST_F(a_drained_node, says_beforehand_how_its_vms_would_come_back) {
+  runs("live", 1, "priority: 900");
+  runs("cold", 1, "priority: 800 cpu: 'host'");
+  runs("wide", 1, "vcpus: 5");
+  runs("other", 2);
+  drain();
+  all_move();
+  give("node_drain { node: 1 }");
+  runs("newcomer", 1, "vcpus: 2");
+  give("node_cordon { node: 1 cordon: true }");
+  std::vector<std::string> said;
+  const auto plan = f.ask(from_text<pb::Query>("cluster_plan { back: 1 }"));
+  for (const auto& fate : plan.forecast().vms())
+    said.push_back(fate.name() + (fate.live() ? " live" : ": " + fate.note()));
+  EXPECT_THAT(said, ElementsAre("wide: it does not fit on node 1", "live live",
+                                "cold: it has the CPU of its host"));
+  EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 9 }"))), errc::not_found);
+  EXPECT_EQ(code_of(f.ask(from_text<pb::Query>("cluster_plan { back: 1 fail: 2 }"))),
+            errc::invalid_argument);
+}
+
+TEST_F(a_drained_node, holds_the_room_that_is_kept_for_a_vm_not_against_that_vm) {
+  runs("web", 1, "vcpus: 5");
+  runs("neighbour", 1, "vcpus: 3");
+  give("node_cordon { node: 3 cordon: true }");
+  ASSERT_EQ(give("vm_move { name: 'web' to: 2 }").message(), "");
+  for (const auto* more : {"", "elsewhere: true"}) {
+    const auto said =
+        f.ask(from_text<pb::Query>(std::string{"vm_explain { name: 'web' "} + more + " }"));
+    std::vector<std::uint64_t> can;
+    for (const auto& candidate : said.decision().candidates()) can.push_back(candidate.node());
+    EXPECT_THAT(can, ::testing::Contains(2U)) << more;
+  }
+  EXPECT_EQ(give("vm_set { name: 'web' spec { vcpus: 6 } }").message(), "");
+  EXPECT_EQ(f.vm("web").spec().vcpus(), 6U);
+}
+
+TEST_F(a_drained_node, sends_its_vms_where_and_how_the_plan_said) {
+  for (int i = 0; i < 7; ++i)
+    runs("vm" + std::to_string(i), 1,
+         "priority: " + std::to_string(i * 370 % 1000) + " memory_bytes: " +
+             std::to_string((1 + i % 3) * 400 * MiB) + (i % 3 == 0 ? " cpu: 'host'" : ""));
+  come(4, old_host);
+  const auto plan = f.ask(from_text<pb::Query>("cluster_plan { drain: 1 }")).forecast();
+  ASSERT_EQ(plan.vms_size(), 7);
+  drain();
+  all_move();
+  for (const auto& fate : plan.vms()) {
+    const auto vm = f.vm(fate.name());
+    EXPECT_EQ(vm.node(), fate.to()) << fate.name();
+    EXPECT_EQ(vm.has_moved(), fate.live()) << fate.name();
+    EXPECT_EQ(fate.note(), vm.spec().cpu().empty() ? "" : "it has the CPU of its host");
+  }
+}
+
+TEST_F(a_drained_node, gets_back_what_it_had_also_after_a_reboot) {
+  runs("low", 1, "priority: 1");
+  runs("high", 1, "priority: 900");
+  runs("deleted", 1);
+  runs("other", 2);
+  drain();
+  all_move();
+  f.delete_now("deleted");
+  f.node_down(1);
+  const auto id = bring_back();
+  EXPECT_EQ(task(id).what(), "bring VMs back to node 1");
+  EXPECT_THAT(task(id).waiting(), ::testing::Contains("node 1 is down"));
+  EXPECT_THAT(tick(), IsEmpty());
+  come(1);
+  ASSERT_THAT(tick(), ElementsAre("high", "low"));
+  EXPECT_EQ(f.vm("high").move().part_of(), id);
+  for (const auto* name : {"high", "low"}) leaves(name);
+  arrives("high");
+  EXPECT_THAT(task(id).waiting(), ElementsAre("low does not run yet on node 1"));
+  arrives("low");
+  EXPECT_EQ(end_of(id), "bring VMs back to node 1 is done");
+  EXPECT_EQ(f.vm("other").node(), 2U);
+  EXPECT_THAT(f.node(1).drained(), IsEmpty());
+}
+
+TEST_F(a_drained_node, names_what_cannot_come_back_and_does_not_fetch_it_later) {
+  runs("wide", 1, "vcpus: 5");
+  runs("narrow", 1);
+  drain();
+  all_move();
+  give("node_drain { node: 1 }");
+  runs("newcomer", 1, "vcpus: 4");
+  const auto id = bring_back();
+  all_move();
+  EXPECT_EQ(f.vm("narrow").node(), 1U);
+  EXPECT_EQ(end_of(id), "bring VMs back to node 1 has failed: wide does not fit on node 1");
+  give("vm_set { name: 'wide' spec { priority: 7 } }");
+  f.delete_now("newcomer");
+  auto gone = f.one_of("newcomer", pb::PHASE_DELETING);
+  gone.set_gone(true);
+  f.report(1, gone);
+  EXPECT_THAT(tick(), IsEmpty());
+  bring_back();
+  EXPECT_THAT(tick(), ElementsAre("wide"));
+}
+
+TEST_F(a_drained_node, fetches_no_more_vms_once_it_has_given_one_up) {
+  runs("web", 1, "cpu: 'host' priority: 900");
+  runs("db", 1);
+  drain();
+  all_move();
+  const auto id = bring_back();
+  ASSERT_THAT(tick(), ElementsAre("web", "db"));
+  leaves("web");
+  auto last = f.one_of("web", pb::PHASE_FAILED);
+  last.set_gave_up(true);
+  f.report(1, last);
+  EXPECT_EQ(end_of(id), "bring VMs back to node 1 has failed: web has failed on node 1");
+  EXPECT_EQ(f.vm("db").move_to(), 0U);
+  EXPECT_THAT(tick(), IsEmpty());
+  bring_back();
+  EXPECT_TRUE(f.node(1).returning()) << "who asks again has mended the node";
+}
+
+TEST_F(a_drained_node, leaves_vms_where_they_are_when_their_return_is_cancelled) {
+  runs("web", 1);
+  drain();
+  all_move();
+  const auto id = bring_back();
+  tick();
+  give("task_cancel: " + std::to_string(id));
+  EXPECT_EQ(end_of(id), "bring VMs back to node 1 was cancelled");
+  EXPECT_EQ(f.vm("web").move_to(), 0U);
+  EXPECT_THAT(tick(), IsEmpty());
+}
+
+TEST_F(a_drained_node, whose_host_shuts_down_moves_only_what_can_go_live) {
+  runs("web", 1);
+  runs("bare", 1, "cpu: 'host'");
+  runs("sleeper", 1, "on_host_stop: HOST_STOP_SUSPEND");
+  runs("pinned", 1, "placement { node: 1 }");
+  host_stops(true);
+  ASSERT_THAT(tick(), ElementsAre("web"));
+  leaves("web");
+  EXPECT_TRUE(can_evacuate(f.sm, node_id{1})) << "its guest does not go on there yet";
+  arrives("web");
+  EXPECT_FALSE(can_evacuate(f.sm, node_id{1}));
+  EXPECT_THAT(tick(), IsEmpty());
+  come(1);
+  EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
+  EXPECT_THAT(tick(), IsEmpty());
+  bring_back();
+  EXPECT_THAT(tick(), ElementsAre("web"));
+}
+
+TEST_F(a_drained_node, whose_time_is_up_keeps_the_rest) {
+  for (const auto* name : {"a", "b", "c"}) runs(name, 1);
+  host_stops(true);
+  ASSERT_THAT(tick(), ElementsAre("a", "b"));
+  host_stops(false);
+  EXPECT_EQ(f.vm("a").move_to(), 0U);
+  EXPECT_THAT(tick(), IsEmpty());
+}
+
+TEST_F(a_drained_node, sends_nothing_to_a_host_that_shuts_down_too) {
+  runs("web", 1);
+  for (const auto* id : {"2", "3"})
+    give(std::string{"node_lease { incarnation: 1 lease_seconds: 100 node: "} + id + " }");
+  EXPECT_FALSE(can_evacuate(f.sm, node_id{1}));
+}
+
+}  // namespace
+}  // namespace blixard::state::testing

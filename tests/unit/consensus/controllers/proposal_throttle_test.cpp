@@ -1,0 +1,265 @@
+// Claims about what a node writes into the log by itself: never faster than a bound, whatever it
+// wants, and of a VM that waits no more than once, whatever it waits for.
+#include "runtime/consensus/controllers/proposal_throttle.hpp"
+
+#include <gtest/gtest.h>
+
+#include <functional>
+#include <set>
+
+#include "runtime/consensus/controllers/place_command.hpp"
+#include "runtime/consensus/controllers/placement_controller.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+using state::testing::code_of;
+using state::testing::fixture;
+using state::testing::GiB;
+using words::reason;
+
+constexpr std::uint64_t second = 1'000'000'000;
+constexpr std::uint64_t tick = second / 4;
+
+pb::Command verdict(std::uint64_t vm) {
+  pb::Command c;
+  c.mutable_vm_place()->set_vm(vm);
+  return c;
+}
+
+TEST(entry_pace, what_is_wanted_for_ever_is_written_ever_less) {
+  entry_pace pace;
+  const auto written = [&](const auto& what, std::uint64_t from, std::uint64_t seconds) {
+    int out = 0;
+    for (auto now = from; now < from + seconds * second; now += tick) out += pace.admits(what, now);
+    return out;
+  };
+  EXPECT_LE(written(verdict(1), 100 * second, 60), int{entry_pace::at_once} + 6);
+  EXPECT_LE(written(verdict(1), 160 * second, 3600), 61) << "one a minute";
+  EXPECT_EQ(written(verdict(2), 3760 * second, 5), 20) << "of another VM";
+  pb::VmReport::One crash;
+  crash.set_vm(1);
+  EXPECT_LE(written(crash, 100 * second, 3600), int{entry_pace::at_once} + 363) << "one in 10 s";
+  crash.set_generation(2);
+  EXPECT_EQ(written(crash, 3700 * second, 5), 20) << "somebody has done something with the VM";
+}
+
+TEST(entry_pace, forgets_what_nobody_has_wanted_for_a_while) {
+  entry_pace pace;
+  auto now = 100 * second;
+  while (pace.admits(verdict(1), now)) now += tick;
+  now += 3 * entry_pace::verdict_ns;
+  EXPECT_TRUE(pace.admits(verdict(1), now));
+  EXPECT_TRUE(pace.admits(verdict(1), now + 1));
+}
+
+TEST(entry_pace, what_was_not_written_does_not_count) {
+  entry_pace pace;
+  for (int i = 0; i < 1000; ++i) {
+    ASSERT_TRUE(pace.admits(verdict(1), 100 * second + i));
+    pace.take_back(subject_of(verdict(1)));
+  }
+}
+
+TEST(entry_pace, holds_for_any_number_of_subjects) {
+  entry_pace pace;
+  for (std::uint64_t vm = 1; vm <= entry_pace::subjects_max; ++vm)
+    ASSERT_TRUE(pace.admits(verdict(vm), 100 * second));
+  std::size_t more = 0;
+  for (std::uint64_t vm = 1; vm <= 1000; ++vm)
+    more += pace.admits(verdict(entry_pace::subjects_max + vm), 100 * second) ? 1 : 0;
+  EXPECT_LE(more, entry_pace::at_once);
+}
+
+// ---------------------------------------------------------------- a VM that waits
+
+/// A VM runs on node 3, which goes down; this is why nodes 1 and 2 do not take it.
+struct obstacle {
+  reason::Code code;
+  std::function<void(pb::VmSpec&)> wants = [](pb::VmSpec&) {};
+  std::function<void(pb::Node&)> lacks = [](pb::Node&) {};
+  std::function<void(fixture&, std::uint64_t node)> then = [](fixture&, std::uint64_t) {};
+};
+
+pb::Node known_node(std::uint64_t id) {
+  auto n = fixture::node_of(id);
+  n.set_level(limits::level);
+  n.set_disk(id * 100);
+  return n;
+}
+
+void cannot_be_written(fixture& f, std::uint64_t node) {
+  pb::Command c;
+  c.mutable_node_disk()->set_node(node);
+  c.mutable_node_disk()->set_incarnation(1);
+  c.mutable_node_disk()->set_full(true);
+  c.mutable_node_disk()->set_read_only(true);
+  f.run(c);
+}
+
+void stops(fixture& f, std::uint64_t node) {
+  pb::Command c;
+  c.mutable_node_lease()->set_node(node);
+  c.mutable_node_lease()->set_incarnation(1);
+  c.mutable_node_lease()->set_lease_seconds(60);
+  f.run(c);
+}
+
+void is_removed(fixture& f, std::uint64_t node) {
+  pb::ConfChange change;
+  change.add_changes()->set_op(pb::CONF_REMOVE);
+  change.mutable_changes(0)->set_node(node);
+  f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
+}
+
+/// The same, but for its name, is there already.
+void has_another(fixture& f, std::uint64_t node, pb::VmSpec like) {
+  like.set_name("other" + std::to_string(node));
+  EXPECT_EQ(code_of(f.create(like, node)), errc::ok);
+}
+
+void wants_group(pb::VmSpec& spec) { spec.mutable_placement()->set_anti_affinity_group("g"); }
+void wants_port(pb::VmSpec& spec) {
+  spec.add_ports()->set_host(80);
+  spec.mutable_ports(0)->set_guest(80);
+}
+void wants_disk(pb::VmSpec& spec) {
+  spec.set_backend(pb::BACKEND_QEMU);
+  spec.set_disk_bytes(GiB);
+  spec.set_copies(1);
+}
+pb::VmSpec spec_that(void (*wants)(pb::VmSpec&)) {
+  auto spec = fixture::spec_of("web");
+  wants(spec);
+  return spec;
+}
+
+const std::vector<obstacle>& obstacles() {
+  static const std::vector<obstacle> all{
+      {.code = reason::PINNED, .wants = [](auto& v) { v.mutable_placement()->set_node(3); }},
+      {.code = reason::NODE_STATE, .then = [](auto& f, auto node) { f.cordon(node); }},
+      {.code = reason::NODE_LEAVES, .then = is_removed},
+      {.code = reason::NODE_STOPS, .then = stops},
+      {.code = reason::READ_ONLY, .then = cannot_be_written},
+      {.code = reason::LACKS_BACKEND,
+       .wants = [](auto& v) { v.set_backend(pb::BACKEND_QEMU); },
+       .lacks =
+           [](auto& n) {
+             n.clear_backends();
+             n.add_backends(pb::BACKEND_PROCESS);
+           }},
+      {.code = reason::LACKS_GUEST, .lacks = [](auto& n) { n.set_guest_missing("/g"); }},
+      {.code = reason::LACKS_LABEL,
+       .wants =
+           [](auto& v) {
+             v.mutable_placement()->add_constraints()->set_key("slow");
+             v.mutable_placement()->mutable_constraints(0)->set_exists(true);
+             v.mutable_placement()->mutable_constraints(0)->set_negate(true);
+           },
+       .lacks = [](auto& n) { n.add_labels()->set_key("slow"); }},
+      {.code = reason::LACKS_VCPUS,
+       .wants = [](auto& v) { v.set_vcpus(6); },
+       .lacks = [](auto& n) { n.mutable_capacity()->set_vcpus(4); }},
+      {.code = reason::LACKS_MEMORY,
+       .wants = [](auto& v) { v.set_memory_bytes(6 * GiB); },
+       .lacks = [](auto& n) { n.mutable_capacity()->set_memory_bytes(4 * GiB); }},
+      {.code = reason::LACKS_DISK,
+       .wants = wants_disk,
+       .then =
+           [](fixture& f, std::uint64_t node) {  // its own comes back with less
+             if (node != 2) return;
+             f.act("web", pb::VM_RESTART);  // so that it does not just go on there
+             auto home = known_node(3);
+             home.set_incarnation(2);
+             home.mutable_capacity()->set_disk_bytes(1);
+             f.register_node(home);
+           }},
+      {.code = reason::GROUP_FULL,
+       .wants = wants_group,
+       .then = [](auto& f, auto node) { has_another(f, node, spec_that(wants_group)); }},
+      {.code = reason::PORT_TAKEN,
+       .wants = wants_port,
+       .then = [](auto& f, auto node) { has_another(f, node, spec_that(wants_port)); }},
+      {.code = reason::DISK_ELSEWHERE, .wants = wants_disk},
+  };
+  return all;
+}
+
+struct waiting {
+  fixture f;
+  place_requests places;
+  entry_pace pace;
+  std::uint64_t now_ns = 1000 * second;
+
+  explicit waiting(const obstacle& o) {
+    for (const std::uint64_t id : {1, 2, 3}) {
+      auto node = known_node(id);
+      if (id != 3) o.lacks(node);
+      EXPECT_EQ(code_of(f.register_node(node)), errc::ok);
+    }
+    pb::Command all_know;
+    all_know.mutable_cluster_level()->set_level(limits::level);
+    EXPECT_EQ(code_of(f.run(all_know)), errc::ok);
+    auto spec = fixture::spec_of("web");
+    o.wants(spec);
+    EXPECT_EQ(code_of(f.create(spec, 3)), errc::ok);
+    EXPECT_EQ(f.vm("web").node(), 3U);
+    f.node_down(3);
+    for (const std::uint64_t id : {1, 2}) o.then(f, id);
+  }
+  /// As a leader does it for so long; returns how many entries it wrote.
+  int lead(std::uint64_t seconds) {
+    int out = 0;
+    for (std::uint64_t i = 1; i <= seconds * second / tick; ++i, now_ns += tick) {
+      if (i % 20 == 0) places.ask_again();
+      for (const auto& wanted : places.due(f.sm, f.clock_ms, now_ns)) {
+        const auto in = f.sm.inventory();
+        const auto& vm = *wanted.vm;
+        const auto homes = state::homes_of(vm, *in);
+        const auto found =
+            state::plan(*in, vm.spec(), as_kept(state::gave_up(vm), homes, state::seat_of(vm)));
+        const auto command = place_command(*in, wanted, found);
+        if (!command || !pace.admits(*command, now_ns)) continue;
+        ++out;
+        f.apply(*command);
+        places.changed(vm_id{vm.id()});
+      }
+    }
+    return out;
+  }
+};
+
+TEST(a_vm_that_waits, is_written_down_once_whatever_it_waits_for) {
+  for (const auto& o : obstacles()) {
+    SCOPED_TRACE(reason::Code_Name(o.code));
+    waiting w(o);
+    EXPECT_LE(w.lead(600), 2);
+    const auto vm = w.f.sm.vm("default", "web");
+    ASSERT_TRUE(vm);
+    EXPECT_EQ(vm->phase(), pb::PHASE_PENDING);
+    std::set<int> told;
+    for (const auto& node : vm->rejected())
+      for (const auto& why : node.why()) told.insert(why.code());
+    EXPECT_TRUE(told.contains(o.code) || o.code == reason::DISK_ELSEWHERE)
+        << "it waits for something else";
+  }
+}
+
+TEST(a_vm_that_waits, may_wait_for_every_reason_against_a_node) {
+  std::set<int> known{reason::NAMES_NO_NODE,                    // such a VM is not created
+                      reason::MORE_VCPUS, reason::MORE_MEMORY,  // of one that runs
+                      reason::NODE_SILENT};                     // in answers only
+  for (const auto& o : obstacles()) known.insert(o.code);
+  const auto* codes = reason::Code_descriptor();
+  for (int i = 0; i < codes->value_count(); ++i) {
+    const auto number = codes->value(i)->number();
+    const bool is_against_a_node = number >= reason::PINNED && number < reason::ADD_NODE;
+    EXPECT_TRUE(!is_against_a_node || known.contains(number))
+        << codes->value(i)->name() << " has no row above";
+  }
+}
+
+}  // namespace
+}  // namespace blixard::consensus

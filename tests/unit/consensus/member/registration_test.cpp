@@ -1,0 +1,195 @@
+// Claims about what a node tells the cluster about itself: once, again when it was not heard, and
+// nothing that could give its VMs to others too early.
+#include "runtime/consensus/member/registration.hpp"
+
+#include <gtest/gtest.h>
+
+#include "messages/proto.hpp"
+#include "messages/schema/cluster.pb.h"
+#include "runtime/state/tables/machine.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+constexpr std::uint64_t second_ns = 1'000'000'000;
+
+struct node_1 {
+  state::machine machine;
+  std::uint64_t index = 0;
+  registration::moment at{
+      .now_ns = 100 * second_ns, .boottime_ns = 100 * second_ns, .unix_ms = 5000};
+  registration self{describe(), {.usual_lease_ns = 6 * second_ns}};
+
+  static std::shared_ptr<const pb::Node> describe() {
+    auto n = std::make_shared<pb::Node>();
+    n->set_id(1);
+    n->set_name("n1");
+    n->set_address("127.0.0.1:7001");
+    n->mutable_capacity()->set_vcpus(4);
+    n->mutable_capacity()->set_memory_bytes(1ULL << 30);
+    n->add_backends(pb::BACKEND_PROCESS);
+    n->set_disk(7);
+    n->set_level(limits::level);
+    return n;
+  }
+  static pb::Command command(const slice& bytes) {
+    pb::Command c;
+    EXPECT_TRUE(parse(c, bytes));
+    return c;
+  }
+  void apply(const slice& bytes) {
+    machine.apply(entry{.term = term{1}, .index = log_index{++index}, .data = bytes});
+  }
+  void later(std::uint64_t seconds) {
+    at.now_ns += seconds * second_ns;
+    at.boottime_ns += seconds * second_ns;
+  }
+  void join() {
+    apply(self.register_node(machine, at));
+    ASSERT_TRUE(self.follow(machine));
+  }
+};
+
+TEST(registration, a_node_registers_once_and_again_when_it_was_not_heard) {
+  node_1 n;
+  const auto first = n.self.register_node(n.machine, n.at);
+  EXPECT_EQ(node_1::command(first).node_register().node().incarnation(), 5000u);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+  n.later(2);
+  const auto again = n.self.register_node(n.machine, n.at);
+  ASSERT_FALSE(again.empty());
+  n.apply(again);
+  EXPECT_TRUE(n.self.follow(n.machine));
+  EXPECT_FALSE(n.self.follow(n.machine)) << "it is no news any more";
+  n.later(10);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+}
+
+TEST(registration, what_is_in_the_way_of_its_network_is_told_when_it_comes_and_when_it_goes) {
+  node_1 n;
+  n.join();
+  for (const std::string said : {"a VPN has its addresses", ""}) {
+    n.later(5);
+    EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+    n.at.network_reason = said;
+    n.apply(n.self.register_node(n.machine, n.at));
+    EXPECT_EQ(n.machine.node(node_id{1})->network_reason(), said);
+    EXPECT_TRUE(n.self.follow(n.machine));
+  }
+}
+
+TEST(registration, a_new_certificate_is_told) {
+  node_1 n;
+  n.at.certificate_ends = 1000;
+  n.join();
+  EXPECT_EQ(n.machine.node(node_id{1})->certificate_ends(), 1000);
+  n.later(5);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+  n.at.certificate_ends = 2000;
+  n.apply(n.self.register_node(n.machine, n.at));
+  EXPECT_EQ(n.machine.node(node_id{1})->certificate_ends(), 2000);
+}
+
+TEST(registration, what_is_in_the_way_is_told_in_the_words_of_the_oldest_member) {
+  node_1 n;
+  n.join();
+  n.at.network_reason = "by VXLAN";
+  n.at.network_troubles = {"a VPN has its addresses"};
+  const auto told = [&] {
+    n.later(5);
+    n.apply(n.self.register_node(n.machine, n.at));
+    EXPECT_TRUE(n.self.follow(n.machine));
+    n.later(5);
+    EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+    return *n.machine.node(node_id{1});
+  };
+  EXPECT_EQ(told().network_reason(), "by VXLAN; but a VPN has its addresses");
+  pb::Command all_know;
+  all_know.mutable_cluster_level()->set_level(limits::level);
+  n.apply(to_slice(all_know));
+  const auto now = told();
+  EXPECT_EQ(now.network_reason(), "by VXLAN");
+  ASSERT_EQ(now.troubles_size(), 1);
+  EXPECT_EQ(now.troubles(0), "a VPN has its addresses");
+}
+
+TEST(registration, a_full_disk_is_told_once_it_is_known_and_when_it_is_over) {
+  node_1 n;
+  n.at.disk_full = true;
+  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty()) << "nobody knows the node yet";
+  n.at.disk_full = false;
+  n.join();
+  n.later(5);
+  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
+  n.at.disk_full = true;
+  const auto told = n.self.disk_report(n.machine, n.at);
+  EXPECT_TRUE(node_1::command(told).node_disk().full());
+  n.apply(told);
+  n.later(5);
+  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
+}
+
+TEST(registration, a_disk_that_cannot_be_written_is_told_apart_once_all_members_know_the_word) {
+  node_1 n;
+  n.join();
+  n.later(5);
+  n.at.disk_full = n.at.read_only = true;
+  n.apply(n.self.disk_report(n.machine, n.at));
+  EXPECT_TRUE(n.machine.node(node_id{1})->disk_full());
+  EXPECT_FALSE(n.machine.node(node_id{1})->read_only());
+  pb::Command all_know;
+  all_know.mutable_cluster_level()->set_level(limits::level);
+  n.apply(to_slice(all_know));
+  n.later(5);
+  n.apply(n.self.disk_report(n.machine, n.at));
+  EXPECT_TRUE(n.machine.node(node_id{1})->read_only());
+  n.later(5);
+  EXPECT_TRUE(n.self.disk_report(n.machine, n.at).empty());
+}
+
+TEST(registration, who_has_asked_for_a_longer_lease_registers_no_more) {
+  node_1 n;
+  EXPECT_TRUE(n.self.longer_lease(60, n.at).empty()) << "a life that the state does not know";
+  n.join();
+  EXPECT_EQ(node_1::command(n.self.longer_lease(60, n.at)).node_lease().lease_seconds(), 60u);
+  n.self.forget();
+  n.later(60);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+}
+
+TEST(registration, the_next_life_says_what_is_left_of_the_former_lease) {
+  node_1 n;
+  n.at.lease_ends_ns = n.at.boottime_ns + 30 * second_ns;
+  const auto first = n.self.register_node(n.machine, n.at);
+  EXPECT_EQ(node_1::command(first).node_register().node().lease_seconds(), 31u);
+  n.apply(first);
+  ASSERT_TRUE(n.self.follow(n.machine));
+  n.later(10);
+  EXPECT_TRUE(n.self.register_node(n.machine, n.at).empty());
+  n.later(18);
+  const auto over = n.self.register_node(n.machine, n.at);
+  EXPECT_EQ(node_1::command(over).node_register().node().lease_seconds(), 0u);
+}
+
+TEST(registration, a_node_that_has_not_heard_of_shorter_leases_says_how_long_its_own_may_be) {
+  node_1 n;
+  n.join();
+  n.apply(n.self.level(n.machine, {}, n.at));
+  pb::Command set;
+  set.mutable_cluster_set()->set_failover_after_seconds(600);
+  n.apply(to_slice(set));
+  n.at.lease_ends_ns = n.at.boottime_ns + 400 * second_ns;
+  registration next{node_1::describe(), {.usual_lease_ns = 6 * second_ns}};
+  const auto said = next.register_node(n.machine, n.at);
+  set.mutable_cluster_set()->set_failover_after_seconds(8);
+  n.apply(to_slice(set));
+  n.apply(said);
+  ASSERT_TRUE(next.follow(n.machine));
+  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 450u);
+  n.later(395);
+  n.apply(next.register_node(n.machine, n.at));
+  EXPECT_EQ(n.machine.node(node_id{1})->lease_seconds(), 0u) << "that lease has run down";
+}
+
+}  // namespace
+}  // namespace blixard::consensus

@@ -1,0 +1,93 @@
+// Claims about who on a node hears what of the replicated state's changes.
+#include "runtime/consensus/member/state_replica.hpp"
+
+#include <gtest/gtest.h>
+
+#include "messages/proto.hpp"
+#include "runtime/state/rules/cluster/recovery.hpp"
+#include "runtime/state/tables/host_view.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::consensus {
+namespace {
+
+using state::testing::fixture;
+
+struct ears final : replica::listener {
+  int nodes = 0;
+  std::vector<state::leaseholder> holders;
+
+  void entry_applied(const entry&) override {}
+  void answer(const origin&, const entry&, pb::Answer&) override {}
+  void refuse(const origin&, const error&) override {}
+  void new_state() override {}
+  void new_inventory() override {}
+  void new_nodes(std::vector<state::leaseholder>&& all, electorate&&) override {
+    ++nodes;
+    holders = std::move(all);
+  }
+  void all_vms(vm_sync&&) override {}
+  void some_vms(vm_update&&) override {}
+  void state_applied(log_index) override {}
+  void load(const snapshot&) override {}
+  void evaluate(const ready_reads&) override {}
+  void ask_elsewhere(read_request&) override {}
+};
+
+struct node {
+  ears heard;
+  replica all{heard, {}, std::make_shared<const pb::Node>(fixture::node_of(1)), {}};
+
+  /// Whether leases, voters and addresses of all nodes are gone through for it.
+  bool goes_through_nodes(const pb::Command& c) {
+    heard.nodes = 0;
+    committed batch;
+    batch.entries.push_back(
+        entry{term{1}, all.state().applied_index().next(), entry_kind::normal, to_slice(c)});
+    all.apply(std::move(batch));
+    return heard.nodes != 0;
+  }
+};
+
+TEST(replica, nodes_are_gone_through_when_something_of_them_or_for_all_of_them_has_changed) {
+  node n;
+  pb::Command c;
+  *c.mutable_node_register()->mutable_node() = fixture::node_of(1);
+  c.mutable_node_register()->mutable_node()->set_level(1);
+  EXPECT_TRUE(n.goes_through_nodes(c));
+  c.mutable_cluster_level()->set_level(1);
+  EXPECT_TRUE(n.goes_through_nodes(c)) << "members of the lower one are let in no more";
+  c.mutable_cluster_set()->set_voters(3);
+  EXPECT_TRUE(n.goes_through_nodes(c));
+  EXPECT_FALSE(n.goes_through_nodes(c)) << "it was so before";
+  c.mutable_node_cordon()->set_node(1);
+  c.mutable_node_cordon()->set_cordon(true);
+  EXPECT_TRUE(n.goes_through_nodes(c));
+
+  c.mutable_rule_create()->set_name("open");
+  EXPECT_FALSE(n.goes_through_nodes(c));
+  c.mutable_network_create()->set_name("lab");
+  c.mutable_network_create()->set_subnet("10.88.0.0/24");
+  EXPECT_FALSE(n.goes_through_nodes(c));
+  EXPECT_EQ(n.all.state().for_hosts().of<state::rule_table>().size(), 1U);
+  EXPECT_EQ(n.all.state().for_hosts().of<state::network_table>().size(), 1U);
+}
+
+TEST(replica, after_a_recovery_the_former_nodes_count_as_holding_the_longest_lease_there_can_be) {
+  fixture f;
+  f.register_node(1);
+  f.register_node(2);
+  f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .keeps_directory = true});
+  const auto next = f.sm.applied_index().next();
+  ears heard;
+  replica all{heard, std::move(f.sm), std::make_shared<const pb::Node>(fixture::node_of(1)), {}};
+  committed batch;
+  batch.entries.push_back(entry{term{1}, next, entry_kind::normal, {}});
+  all.apply(std::move(batch));
+  ASSERT_FALSE(heard.holders.empty());
+  EXPECT_FALSE(heard.holders[0].id);
+  EXPECT_EQ(heard.holders[0].lease_ns, 450'000'000'000U);
+}
+
+}  // namespace
+}  // namespace blixard::consensus

@@ -1,0 +1,117 @@
+// Claims about who votes: no more than wanted, spread over zones and hosts, and nobody for long who
+// does not answer.
+#include "runtime/consensus/member/voter_set.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+
+namespace blixard::consensus {
+namespace {
+
+using raft::conf_op;
+using raft::peer_status;
+using ::testing::IsEmpty;
+using ::testing::UnorderedElementsAre;
+
+/// A cluster whose leader is node 1: members by id, and where they are.
+struct cluster {
+  electorate who{.wanted = 5, .seats = {}};
+  conf_state conf;
+  std::map<node_id, peer_status> peers;
+
+  void add(std::uint64_t id, bool votes, std::uint64_t zone = 0, std::uint64_t host = 0) {
+    const node_id n{id};
+    (votes ? conf.voters : conf.learners).push_back(n);
+    who.seats.push_back({n, zone, host});
+    peer_status p;
+    p.id = n;
+    p.state = raft::progress_state::replicate;
+    p.match = log_index{100};
+    p.recent_active = true;
+    p.learner = !votes;
+    peers[n] = p;
+  }
+  peer_status& at(std::uint64_t id) { return peers.at(node_id{id}); }
+  /// "+4" becomes a voter, "-2" a learner.
+  [[nodiscard]] std::vector<std::string> change() const {
+    std::vector<peer_status> seen;
+    for (const auto& [id, p] : peers) seen.push_back(p);
+    std::vector<std::string> out;
+    for (const auto& c : next_change(who, conf, seen, node_id{1}, log_index{90}).changes)
+      out.push_back((c.op == conf_op::voter ? "+" : "-") + to_string(c.node));
+    return out;
+  }
+};
+
+TEST(electorate, of_few_members_all_vote_once_they_have_caught_up) {
+  cluster c;
+  c.add(1, true);
+  for (const std::uint64_t id : {2, 3, 4}) c.add(id, false);
+  c.at(3).match = log_index{10};
+  EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+4"));
+  c.at(2).recent_active = false;
+  c.at(4).recovering = true;
+  EXPECT_THAT(c.change(), IsEmpty());
+}
+
+TEST(electorate, of_many_members_so_many_vote_as_are_wanted) {
+  cluster c;
+  c.add(1, true);
+  for (std::uint64_t id = 2; id <= 9; ++id) c.add(id, false);
+  EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3", "+4", "+5"));
+  c.who.wanted = 3;
+  EXPECT_THAT(c.change(), UnorderedElementsAre("+2", "+3"));
+}
+
+TEST(electorate, too_many_voters_become_fewer_but_never_the_leader) {
+  cluster c;
+  for (std::uint64_t id = 1; id <= 7; ++id) c.add(id, true);
+  c.at(3).recent_active = false;
+  EXPECT_THAT(c.change(), UnorderedElementsAre("-3", "-7")) << "the silent one first";
+  c.who.wanted = 1;
+  EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3", "-4", "-5", "-6", "-7"));
+}
+
+TEST(electorate, a_voter_that_has_been_silent_for_long_is_replaced_if_somebody_is_ready) {
+  cluster c;
+  for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);
+  c.at(4).recent_active = false;
+  EXPECT_THAT(c.change(), IsEmpty());
+  c.add(6, false);
+  EXPECT_THAT(c.change(), UnorderedElementsAre("+6", "-4"));
+}
+
+TEST(electorate, is_spread_over_zones_and_then_over_hosts) {
+  cluster c;
+  c.who.wanted = 3;
+  c.add(1, true, 1, 10);
+  c.add(2, false, 1, 20);
+  c.add(3, false, 2, 30);
+  c.add(4, false, 2, 30);
+  c.add(5, false, 3, 50);
+  EXPECT_THAT(c.change(), UnorderedElementsAre("+3", "+5"));
+
+  cluster hosts;
+  hosts.who.wanted = 3;
+  hosts.add(1, true, 0, 10);
+  hosts.add(2, true, 0, 10);
+  hosts.add(3, true, 0, 30);
+  EXPECT_THAT(hosts.change(), IsEmpty());
+  hosts.add(4, false, 0, 30);
+  EXPECT_THAT(hosts.change(), IsEmpty()) << "no better than it is";
+  hosts.add(5, false, 0, 50);
+  EXPECT_THAT(hosts.change(), UnorderedElementsAre("+5", "-2"));
+}
+
+TEST(electorate, a_witness_stays_a_voter) {
+  cluster c;
+  c.who.wanted = 3;
+  for (std::uint64_t id = 1; id <= 5; ++id) c.add(id, true);
+  c.at(5).witness = c.at(4).witness = true;
+  EXPECT_THAT(c.change(), UnorderedElementsAre("-2", "-3"));
+}
+
+}  // namespace
+}  // namespace blixard::consensus

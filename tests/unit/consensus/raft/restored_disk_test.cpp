@@ -1,0 +1,307 @@
+// Nodes that come back with an older copy of their disk
+// (runtime/consensus/raft/core_restored_disk.cpp): one of them is brought up by the others, and
+// where all are copies, the newest leads.
+#include <gtest/gtest.h>
+
+#include <initializer_list>
+#include <map>
+#include <random>
+
+#include "tests/unit/consensus/raft/cluster.hpp"
+
+namespace blixard::raft::test {
+namespace {
+
+using texts = std::vector<std::string>;
+using ids_of = std::initializer_list<std::uint64_t>;
+constexpr int patience = 10 * 19;  // ticks: ten of the cluster's longest election timeouts
+
+/// Three voters have "a", and copies are made of their disks.
+struct story {
+  explicit story(cluster_options o = {{1, 2, 3}, {}, {}}) : c(std::move(o)) {
+    c.elect(1);
+    write(1, "a");
+    for (const auto& [id, n] : c.nodes) copy(id);
+  }
+  void write(std::uint64_t leader, const std::string& what) {
+    c.propose(leader, what);
+    c.settle();
+    c.tick_all(2);
+  }
+  void copy(std::uint64_t id) { copies[id] = c.nodes.at(id).stored; }
+  void put_back(ids_of who) {
+    for (const auto id : who) c.crash(id);
+    c.network.clear();
+    for (const auto id : who) c.go_back(id, copies.at(id));
+  }
+  void start(ids_of who) {
+    for (const auto id : who) c.restart(id);
+  }
+  /// Somebody leads soon, and everybody who is up is whole and has this and the next write.
+  void expect_whole_again(texts log) {
+    c.tick_all(patience + 100);
+    ASSERT_TRUE(c.leader());
+    write(*c.leader(), "next");
+    log.emplace_back("next");
+    for (const auto& [id, n] : c.nodes) {
+      if (!n.raft) continue;
+      EXPECT_EQ(c.texts(id), log) << "node " << id;
+      EXPECT_FALSE(n.raft->recovering()) << "node " << id;
+      EXPECT_FALSE(n.damaged) << "node " << id;
+    }
+  }
+
+  cluster c;
+  std::map<std::uint64_t, disk> copies;
+};
+
+TEST(copies, one_of_three_is_brought_up_by_the_others) {
+  story s;
+  s.write(1, "b");
+  s.put_back({3});
+  s.start({3});
+  EXPECT_TRUE(s.c.at(3).recovering());
+  s.c.tick_all(5);
+  EXPECT_FALSE(s.c.at(3).recovering());
+  EXPECT_EQ(s.c.texts(3), (texts{"a", "b"}));
+}
+
+// "b" is committed by 1 and 3, and 2 never saw it. If 3 voted with its older log, 2 would lead.
+TEST(copies, one_does_not_help_a_leader_that_lacks_what_was_committed_with_its_help) {
+  story s;
+  s.c.isolate(2);
+  s.write(1, "b");
+  s.c.crash(1);
+  s.put_back({3});
+  s.c.heal();
+  s.start({3});
+  s.c.tick_all(3 * patience);
+  EXPECT_FALSE(s.c.leader());
+  EXPECT_FALSE(s.c.at(3).beyond_repair()) << "node 1 may come back";
+  s.start({1});
+  s.expect_whole_again({"a", "b"});
+}
+
+// The counterpart: the test above can fail.
+TEST(copies, one_that_does_not_know_loses_what_was_committed) {
+  story s;
+  s.c.isolate(2);
+  s.write(1, "b");
+  s.c.crash(1);
+  s.put_back({3});
+  s.c.nodes.at(3).damaged = false;
+  s.c.heal();
+  s.start({3});
+  EXPECT_THROW(s.c.tick_all(patience), std::logic_error);
+}
+
+TEST(copies, all_three_vote_anew_and_the_newest_of_them_leads) {
+  story s;
+  s.write(1, "b");
+  s.copy(2);
+  s.write(1, "lost");
+  s.put_back({1, 2, 3});
+  s.c.forget_lost_time();
+  s.start({1, 2, 3});
+  s.expect_whole_again({"a", "b"});
+  EXPECT_EQ(s.c.leader(), 2u);
+  EXPECT_GT(s.c.at(2).current_term(), term{1'000'000}) << "a term of the lost time is used again";
+}
+
+TEST(copies, a_learner_with_entries_of_the_lost_time_says_that_it_cannot_follow) {
+  story s{{{1, 2, 3}, {4}, {}}};
+  for (const char* what : {"b", "c"}) s.write(1, what);
+  s.put_back({1, 2, 3});
+  s.c.forget_lost_time();
+  s.start({1, 2, 3});
+  s.c.tick_all(patience + 100);
+  ASSERT_TRUE(s.c.leader());
+  for (const char* what : {"x", "y", "z"}) s.write(*s.c.leader(), what);
+  EXPECT_TRUE(s.c.at(4).is_left_over());
+  EXPECT_EQ(s.c.texts(4), (texts{"a", "b", "c"})) << "nothing is mixed";
+  for (const std::uint64_t id : {1, 2, 3}) EXPECT_FALSE(s.c.at(id).is_left_over());
+}
+
+TEST(copies, a_lone_voter_leads_again_by_itself) {
+  story s{{{1}, {}, {}}};
+  s.write(1, "lost");
+  s.put_back({1});
+  s.c.forget_lost_time();
+  s.start({1});
+  s.expect_whole_again({"a"});
+}
+
+// The copy is of the time when it was alone.
+TEST(copies, a_lone_voter_finds_out_that_others_have_come) {
+  story s{{{1}, {}, {}}};
+  for (const std::uint64_t id : {2, 3}) {
+    s.c.add_blank(id);
+    ASSERT_TRUE(s.c.at(1).propose_conf(change(conf_op::voter, id)));
+    s.c.settle();
+    s.c.tick_all(3);
+  }
+  s.write(1, "b");
+  s.put_back({1});
+  s.c.tick_all(60);
+  ASSERT_TRUE(s.c.leader());
+  s.start({1});
+  s.expect_whole_again({"a", "b"});
+  EXPECT_NE(s.c.leader(), 1u);
+}
+
+TEST(copies, two_of_three_wait_for_the_third) {
+  story s;
+  s.put_back({1, 2, 3});
+  s.start({1, 2});
+  s.c.tick_all(3 * patience);
+  EXPECT_FALSE(s.c.leader());
+  EXPECT_FALSE(s.c.at(1).beyond_repair() || s.c.at(2).beyond_repair());
+  s.start({3});
+  s.expect_whole_again({"a"});
+}
+
+// What they acknowledged together since then nobody has.
+TEST(copies, two_of_three_and_one_that_is_none_elect_nobody) {
+  story s;
+  s.put_back({1, 2});
+  s.start({1, 2});
+  s.c.tick_all(3 * patience);
+  EXPECT_FALSE(s.c.leader());
+  EXPECT_TRUE(s.c.at(1).beyond_repair() && s.c.at(2).beyond_repair());
+  EXPECT_FALSE(s.c.at(3).recovering());
+}
+
+TEST(copies, one_with_a_damaged_log_among_them_elects_nobody) {
+  story s;
+  s.put_back({1, 2, 3});
+  s.c.damage(3, log_index{3});
+  s.c.nodes.at(3).stored.hard.floor = {};
+  s.start({1, 2, 3});
+  s.c.tick_all(3 * patience);
+  EXPECT_FALSE(s.c.leader());
+  EXPECT_TRUE(s.c.at(1).beyond_repair() && s.c.at(3).beyond_repair());
+}
+
+// The copies are older than the admission of node 4, which has what was written since.
+TEST(copies, wait_as_long_as_a_whole_candidate_has_a_newer_log) {
+  story s;
+  s.c.add_blank(4);
+  ASSERT_TRUE(s.c.at(1).propose_conf(change(conf_op::voter, 4)));
+  s.c.settle();
+  s.write(1, "b");
+  s.put_back({1, 2, 3});
+  s.start({1, 2, 3});
+  s.c.tick_all(3 * patience);
+  EXPECT_FALSE(s.c.leader());
+  s.c.nodes.erase(4);
+  s.c.forget_lost_time();
+  s.expect_whole_again({"a"});
+}
+
+// Some are whole by then, and some are not.
+TEST(copies, who_crash_on_their_way_back_find_a_leader_again) {
+  int elected = 0;
+  for (int delivered = 0; delivered < 40; ++delivered) {
+    story s;
+    s.write(1, "b");
+    s.copy(2);
+    s.put_back({1, 2, 3});
+    s.start({1, 2, 3});
+    for (const std::uint64_t id : {1, 2, 3}) {
+      s.c.tick(id, patience);
+      s.c.drain(id);
+    }
+    s.c.network.clear();
+    ASSERT_TRUE(s.c.at(2).campaign());
+    s.c.drain(2);
+    for (int i = 0; i < delivered; ++i) {
+      if (s.c.network.empty()) s.c.tick(2);
+      s.c.drain(2);
+      s.c.deliver_one();
+      for (const std::uint64_t id : {1, 3}) s.c.drain(id);
+    }
+    elected += s.c.at(2).is_leader() ? 1 : 0;
+    for (const std::uint64_t id : {1, 2, 3}) s.c.crash(id);
+    s.c.network.clear();
+    s.start({1, 2, 3});
+    s.expect_whole_again({"a", "b"});
+    ASSERT_FALSE(HasFailure()) << "crashed after " << delivered << " messages";
+  }
+  EXPECT_GT(elected, 20);
+}
+
+/// Messages are lost and reordered and nodes crash while copies of several ages find together.
+class random_return {
+ public:
+  explicit random_return(std::uint64_t seed)
+      : dice_(seed),
+        s_({seed % 2 == 0 ? std::vector<std::uint64_t>{1, 2, 3}
+                          : std::vector<std::uint64_t>{1, 2, 3, 4, 5}}) {}
+
+  void run() {
+    for (int i = 0; i < 400; ++i) {
+      step();
+      const auto id = anybody();
+      if (below(40) == 0) s_.copy(id);
+    }
+    for (const auto& [id, n] : s_.c.nodes) s_.put_back({id});
+    s_.c.forget_lost_time();
+    for (const auto& [id, n] : s_.c.nodes) s_.start({id});
+    for (int i = 0; i < 3000; ++i) step();
+    for (const auto& [id, n] : s_.c.nodes)
+      if (!n.raft) s_.start({id});
+    s_.c.tick_all(2 * patience);
+    const auto leader = s_.c.leader();
+    ASSERT_TRUE(leader);
+    s_.write(*leader, "last");
+    for (const auto& [id, n] : s_.c.nodes) {
+      EXPECT_EQ(s_.c.texts(id), s_.c.texts(*leader));
+      EXPECT_EQ(s_.c.texts(id).back(), "last");
+      EXPECT_FALSE(n.damaged);
+    }
+  }
+
+ private:
+  std::uint64_t below(std::uint64_t n) { return dice_() % n; }
+  std::uint64_t anybody() { return 1 + below(s_.c.nodes.size()); }
+
+  void step() {
+    auto& c = s_.c;
+    const auto id = anybody();
+    const auto what = below(100);
+    if (!c.up(id)) {
+      if (what < 10) c.restart(id);
+    } else if (what < 40) {
+      c.tick(id, 1 + static_cast<int>(below(8)));
+    } else if (what < 55) {
+      c.drain(id);
+    } else if (what < 60) {
+      c.take(id);
+    } else if (what < 65) {
+      (void)c.at(id).propose(text("v" + std::to_string(++proposed_)));
+    } else if (what == 65 && below(4) == 0) {
+      c.crash(id, below(6));
+    } else if (!c.network.empty()) {
+      std::swap(c.network.front(), c.network[below(std::min<std::size_t>(c.network.size(), 4))]);
+      if (below(20) == 0)
+        c.lose_one();
+      else
+        c.deliver_one();
+    }
+  }
+
+  std::mt19937_64 dice_;
+  story s_;
+  int proposed_ = 0;
+};
+
+TEST(copies, of_all_ages_find_together_whatever_happens_on_the_way) {
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+    SCOPED_TRACE(seed);
+    ASSERT_NO_THROW(random_return{seed}.run());
+    ASSERT_FALSE(testing::Test::HasFailure());
+  }
+}
+
+}  // namespace
+}  // namespace blixard::raft::test

@@ -1,0 +1,29 @@
+// Claims about the room in a data directory: when there is none, and when there is some again.
+#include "runtime/consensus/storage/free_space.hpp"
+
+#include <gtest/gtest.h>
+
+#include "tests/unit/base/temporary_directory.hpp"
+
+namespace blixard::storage {
+namespace {
+
+using enum data_room;
+
+TEST(data_room, between_its_bounds_nothing_changes) {
+  EXPECT_EQ(room_with(full_below_bytes, enough), enough);
+  EXPECT_EQ(room_with(full_below_bytes - 1, enough), full);
+  EXPECT_EQ(room_with(full_below_bytes, full), full);
+  EXPECT_EQ(room_with(enough_from_bytes - 1, full), full);
+  EXPECT_EQ(room_with(enough_from_bytes, full), enough);
+  EXPECT_EQ(room_with(full_below_bytes, read_only), enough);
+}
+
+TEST(data_room, of_a_folder_is_what_its_file_system_has) {
+  const blixard::test::temporary_folder here;
+  EXPECT_EQ(look_at_room(here.path(), full), enough);
+  EXPECT_EQ(look_at_room(here / "nothing", enough), read_only);
+}
+
+}  // namespace
+}  // namespace blixard::storage

@@ -1,0 +1,293 @@
+// A disk that gets full, by the log itself or by others: how the log gets out of that.
+#include "messages/limits.hpp"
+#include "runtime/consensus/storage/reserve.hpp"
+#include "runtime/consensus/storage/write_queue.hpp"
+#include "tests/unit/consensus/storage/support.hpp"
+
+namespace blixard::storage::test {
+namespace {
+
+sim_disk small_disk() {
+  sim_disk disk;
+  disk.set_faults({.capacity_bytes = 300'000});
+  return disk;
+}
+
+store_options with_reserve() {
+  auto with = options(4096);
+  with.reserve_bytes = 4 * limits::MiB;
+  return with;
+}
+
+/// One entry; whether the disk took it.
+bool write(store& disk, std::uint64_t index) {
+  const auto entries = make_entries(index, index, 1, 500);
+  const persist_batch batch{persist_seq{index}, nullptr, entries, {}, true};
+  const auto written = disk.write({&batch, 1});
+  if (!written) {
+    EXPECT_EQ(written.error().code, storage_errc::no_space);
+    return false;
+  }
+  EXPECT_TRUE(disk.sync());
+  while (disk.prepare().value_or(false)) {
+  }
+  return true;
+}
+
+TEST(space, snapshots_that_are_wanted_in_time_keep_the_log_from_filling_the_disk) {
+  auto disk = small_disk();
+  auto [store, found] = open(disk, with_reserve());
+  std::size_t snapshots = 0;
+  for (std::uint64_t i = 1; i <= 5000; ++i) {
+    ASSERT_TRUE(write(*store, i)) << i;
+    ASSERT_FALSE(store->room().full);
+    if (!store->room().wants_snapshot) continue;
+    ++snapshots;
+    ASSERT_TRUE(store->save_snapshot(make_snapshot(i, 1, 1000)));
+    ASSERT_TRUE(store->compact(log_index{1})) << "others may want to keep more: not now";
+    ASSERT_TRUE(write(*store, ++i));
+    ASSERT_FALSE(store->room().wants_snapshot);
+  }
+  EXPECT_LT(snapshots, 20U);
+  disk.crash_keeping_first(0);
+  const auto after = store::examine(disk, dir);
+  ASSERT_FALSE(after->corrupt) << after->corrupt->what;
+  EXPECT_GE(after->last_index, log_index{5000});
+}
+
+TEST(space, a_log_that_filled_the_disk_starts_again_behind_a_snapshot_in_the_reserve) {
+  auto disk = small_disk();
+  auto [store, found] = open(disk, with_reserve());
+  std::uint64_t next = 1;
+  while (write(*store, next)) ++next;
+  EXPECT_TRUE(store->room().full);
+  EXPECT_TRUE(store->room().wants_snapshot);
+  EXPECT_FALSE(write(*store, next)) << "the reserve is for the snapshot only";
+  const auto own = make_snapshot(next, 1, 1000);
+  const std::vector<entry> behind = make_entries(next + 1, next + 3, 1, 500);
+  const persist_batch batch{persist_seq{next}, &own, behind, {}, true};
+  ASSERT_TRUE(store->write({&batch, 1}));
+  ASSERT_TRUE(store->sync());
+  ASSERT_TRUE(write(*store, next + 4));
+  EXPECT_FALSE(store->room().full);
+  EXPECT_GT(disk.content(std::string{dir} + "/reserve").size(), 10'000U) << "it is there again";
+  disk.crash_keeping_first(0);
+  const auto after = store::examine(disk, dir);
+  ASSERT_FALSE(after->corrupt) << after->corrupt->what;
+  EXPECT_EQ(after->snap, own);
+  EXPECT_EQ(after->last_index, log_index{next + 4});
+}
+
+TEST(space, a_snapshot_without_space_takes_the_reserve_while_the_log_still_has_some) {
+  auto disk = small_disk();
+  auto [store, found] = open(disk, with_reserve());
+  ASSERT_TRUE(write(*store, 1));
+  disk.set_faults({.capacity_bytes = disk.used()});
+  EXPECT_FALSE(store->room().full);
+  const auto own = make_snapshot(1, 1, 1000);
+  EXPECT_FALSE(store->save_snapshot(own));
+  EXPECT_TRUE(store->free_reserve_for(own));
+  EXPECT_TRUE(store->save_snapshot(own));
+  EXPECT_FALSE(store->free_reserve_for(own)) << "it is gone";
+}
+
+TEST(space, a_start_on_a_full_disk_takes_the_reserve) {
+  auto disk = small_disk();
+  {
+    auto [store, found] = open(disk, with_reserve());
+    ASSERT_TRUE(write(*store, 1));
+  }
+  disk.kill_process();
+  disk.set_faults({.capacity_bytes = disk.used()});
+  auto [store, found] = open(disk, with_reserve());
+  EXPECT_EQ(found.last_index, log_index{1});
+}
+
+TEST(space, the_reserve_grows_where_there_is_twice_the_space_and_is_found_again) {
+  sim_disk disk;
+  ASSERT_TRUE(disk.make_dir(dir));
+  {
+    reserve r(disk, dir);
+    r.keep(1000, 1999);
+    EXPECT_EQ(r.size(), 0U);
+    r.keep(1000, 2000);
+    EXPECT_EQ(r.size(), 1000U);
+    r.keep(1500, 999);
+    EXPECT_EQ(r.size(), 1000U);
+    r.keep(1500, 1000);
+  }
+  reserve r(disk, dir);
+  EXPECT_EQ(r.size(), 1500U);
+  r.give_up();
+  EXPECT_EQ(r.size(), 0U);
+  EXPECT_EQ(disk.used(), 0U);
+}
+
+struct waiting_write {
+  std::vector<entry> entries;
+  std::optional<blixard::snapshot> snap;
+  std::optional<hard_state> hard;
+};
+
+TEST(space, of_writes_that_wait_a_snapshot_leaves_what_the_log_holds_behind_it) {
+  const auto indexes = [](const std::vector<waiting_write>& writes) {
+    std::string out;
+    for (const auto& w : writes) {
+      for (const auto& e : w.entries) out += to_string(e.index) + "t" + to_string(e.term) + " ";
+      out += "| ";
+    }
+    return out;
+  };
+  struct {
+    std::vector<waiting_write> writes;
+    std::uint64_t covered;
+    const char* left;
+  } rows[] = {
+      {{{make_entries(5, 7, 1)}, {}, {make_entries(8, 9, 1)}}, 4, "5t1 6t1 7t1 | | 8t1 9t1 | "},
+      {{{make_entries(5, 7, 1)}, {make_entries(8, 9, 1)}}, 6, "7t1 | 8t1 9t1 | "},
+      {{{make_entries(5, 7, 1)}, {make_entries(8, 9, 1)}}, 9, "| | "},
+      // The second write replaces 6 and 7 of the first, and the third 8.
+      {{{make_entries(5, 7, 1)}, {make_entries(6, 8, 2)}, {make_entries(8, 8, 3)}},
+       6,
+       "| 7t2 8t2 | 8t3 | "},
+      {{{make_entries(5, 9, 1)}, {make_entries(6, 6, 2)}}, 6, "| | "},
+  };
+  for (auto& row : rows) {
+    leave_out(row.writes, log_index{row.covered});
+    EXPECT_EQ(indexes(row.writes), row.left);
+  }
+}
+
+// The peer's snapshot finds no space either, and the node is stopped: what the entries that were
+// left out said of the commit index must not be taken for a word about those that they were to
+// replace.
+TEST(space, what_a_peers_snapshot_leaves_out_commits_nothing_before_it_is_stored) {
+  sim_disk disk;
+  std::vector<waiting_write> writes{{make_entries(5, 90, 2, 60'000), {}, hard(2, 2, 50)},
+                                    {{}, make_snapshot(100, 2, 50'000), {}},
+                                    {make_entries(101, 102, 2), {}, {}}};
+  const auto write_all = [&writes](store& to) {
+    std::vector<persist_batch> batches;
+    batches.reserve(writes.size());
+    for (const auto& w : writes)
+      batches.push_back({persist_seq{3}, w.snap ? &*w.snap : nullptr, w.entries, w.hard, true});
+    return to.write(batches).has_value();
+  };
+  {
+    auto [store, found] = open(disk);
+    persist(*store, make_entries(1, 60, 1), hard(1, 1, 4));
+    persist(*store, {}, hard(2, 2, 4));
+    disk.set_faults({.capacity_bytes = disk.used()});
+    ASSERT_FALSE(write_all(*store));
+    leave_out_before_snapshot(writes);
+    EXPECT_EQ(writes[0].entries.size() + writes[1].entries.size(), 0U);
+    ASSERT_FALSE(write_all(*store));
+    ASSERT_TRUE(store->flush_hint());
+  }
+  disk.kill_process();
+  disk.set_faults({});
+  auto [store, found] = open(disk);
+  EXPECT_EQ(found.hard, (hard(2, 2, 4)));
+  ASSERT_TRUE(write_all(*store));
+  ASSERT_TRUE(store->sync());
+  disk.crash_keeping_first(0);
+  const auto after = store::examine(disk, dir);
+  EXPECT_EQ(after->snap.index, log_index{100});
+  EXPECT_EQ(after->last_index, log_index{102});
+  EXPECT_EQ(after->hard.term, term{2});
+}
+
+// A part of a refused write stands in the next segment, whose header says where this one ends. What
+// is written then, and would fit here, must not lie behind that.
+TEST(space, what_is_written_after_a_refused_segment_is_found_again) {
+  sim_disk disk;
+  const auto few = make_entries(61, 61, 1);
+  {
+    auto [store, found] = open(disk);
+    persist(*store, make_entries(1, 60, 1), hard(1, 1, 60));
+    disk.set_faults({.capacity_bytes = disk.used() + 2000});
+    const auto many = make_entries(61, 160, 1, 100);  // more than fits into this segment
+    const persist_batch refused{persist_seq{3}, nullptr, many, {}, true};
+    ASSERT_FALSE(store->write({&refused, 1}));
+    const persist_batch taken{persist_seq{3}, nullptr, few, {}, true};
+    ASSERT_TRUE(store->write({&taken, 1}));
+    ASSERT_TRUE(store->sync());
+  }
+  disk.kill_process();
+  disk.set_faults({});
+  auto [store, found] = open(disk);
+  ASSERT_EQ(found.last_index, log_index{61});
+  EXPECT_EQ(found.entries.back().data.text(), few.back().data.text());
+  EXPECT_FALSE(found.corrupt);
+}
+
+// What the disk took of a refused header would be a whole one behind the next zeros, and say that
+// the log ends before what was written since.
+TEST(space, a_piece_of_a_header_is_no_header_once_zeros_follow) {
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+    sim_disk disk{seed};
+    {
+      auto [store, found] = open(disk);
+      persist(*store, make_entries(1, 60, 1), hard(1, 1, 60));
+      disk.set_faults({.capacity_bytes = disk.used() + 100});
+      const auto many = make_entries(61, 100, 1, 100);
+      const persist_batch refused{persist_seq{3}, nullptr, many, {}, true};
+      ASSERT_FALSE(store->write({&refused, 1}));
+    }
+    disk.kill_process();
+    disk.set_faults({});
+    log_index last;
+    {
+      auto [store, found] = open(disk);
+      last = found.last_index.next();
+      persist(*store, make_entries(last.value(), last.value(), 1), hard(1, 1, last.value()));
+      while (store->prepare().value_or(false)) {
+      }
+      ASSERT_TRUE(store->flush_hint());
+    }
+    disk.kill_process();
+    auto [store, found] = open(disk);
+    ASSERT_FALSE(found.corrupt) << "seed " << seed << ": " << found.corrupt->what;
+    ASSERT_EQ(found.last_index, last) << "seed " << seed;
+  }
+}
+
+// The snapshot took the reserve, and others the rest: where its mark finds a place later, the log
+// goes on.
+TEST(space, a_snapshot_that_is_stored_needs_no_space_a_second_time) {
+  constexpr std::uint64_t capacity = 600'000;
+  auto own = make_snapshot(9, 1, 0);
+  std::string noise;  // does not compress
+  for (std::uint64_t z = 88172645463325252; noise.size() < 36'500;) {
+    z ^= z << 13U, z ^= z >> 7U, z ^= z << 17U;
+    noise.push_back(static_cast<char>(z >> 32U));
+  }
+  own.data = slice::copy_of(noise);
+  const persist_batch both[] = {{persist_seq{2}, &own, {}, {}, true},
+                                {persist_seq{2}, nullptr, {}, {}, true}};
+  int without_a_mark = 0;
+  for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+    sim_disk disk{seed};
+    const auto others_take = [&disk](std::uint64_t bytes) {
+      disk.set_faults({.capacity_bytes = capacity, .taken_bytes = bytes});
+    };
+    others_take(0);
+    auto [store, found] = open(disk, with_reserve());
+    ASSERT_TRUE(write(*store, 1));
+    others_take(capacity - disk.used());
+    const auto many = make_entries(2, 9, 1, 500);  // more than fits into this segment
+    const persist_batch refused{persist_seq{2}, nullptr, many, {}, true};
+    ASSERT_FALSE(store->write({&refused, 1}));
+    const auto reserved = disk.content("data/reserve").size();
+    others_take(capacity - disk.used() + reserved - noise.size() - 200);
+    if (store->write(both)) continue;  // the refused write had left it enough of a segment
+    ++without_a_mark;
+    ASSERT_EQ(store->latest_snapshot()->index, log_index{9});
+    others_take(capacity - disk.used() - 20'000);
+    EXPECT_TRUE(store->write(both)) << "seed " << seed;
+  }
+  EXPECT_GT(without_a_mark, 5);
+}
+
+}  // namespace
+}  // namespace blixard::storage::test

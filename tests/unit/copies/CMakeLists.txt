@@ -1,1 +1,0 @@
-blixard_test(copies_test LINK blixard_copies blixard_bench_support)

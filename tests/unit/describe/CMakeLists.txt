@@ -1,0 +1,1 @@
+blixard_test(describe_test LINK blixard_describe)

@@ -1,0 +1,45 @@
+// What answers show beside the codes.
+#include "runtime/describe/annotate.hpp"
+
+#include <gtest/gtest.h>
+
+#include "runtime/describe/reasons.hpp"
+
+namespace blixard::words {
+namespace {
+
+TEST(words, stand_beside_each_reason_of_a_vm) {
+  pb::Answer a;
+  auto& vm = *a.mutable_vm();
+  *vm.mutable_why() = make_reason(reason::NODE_DOWN, {2});
+  *vm.add_fixes() = make_reason(reason::ADD_NODE);
+  auto& node = *vm.add_rejected();
+  *node.add_why() = make_reason(reason::PORT_TAKEN, {80});
+  auto& event = *vm.add_events();
+  *event.mutable_why() = make_reason(reason::STOPPED);
+  event.set_times(3);
+  EXPECT_TRUE(has_reasons(vm));
+  put_words(a);
+  EXPECT_EQ(vm.reason(), "node 2 is down");
+  EXPECT_EQ(vm.fix(), "add a node: none is registered");
+  ASSERT_EQ(vm.rejected(0).reasons_size(), 1);
+  EXPECT_EQ(vm.rejected(0).reasons(0), "another VM has port 80 of the node");
+  EXPECT_EQ(vm.events(0).text(), "stopped [3 times]");
+  const auto once = a.SerializeAsString();
+  put_words(a);
+  EXPECT_EQ(a.SerializeAsString(), once) << "they are not added twice";
+}
+
+TEST(words, that_an_earlier_level_has_left_stay) {
+  pb::Vm vm;
+  vm.set_reason("node 2 is down");
+  vm.set_fix("wait");
+  vm.add_rejected()->add_reasons("is down");
+  vm.add_events()->set_text("created");
+  const auto before = vm.SerializeAsString();
+  put_words(vm);
+  EXPECT_EQ(vm.SerializeAsString(), before);
+}
+
+}  // namespace
+}  // namespace blixard::words

@@ -1,0 +1,65 @@
+// Each event has a sentence, and a kind that stays.
+#include "runtime/describe/events.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <string>
+
+namespace blixard::words {
+namespace {
+
+pb::Event event_of(const char* noun, const reason& why, std::uint32_t error = 0) {
+  pb::Event event;
+  event.set_noun(noun);
+  event.set_name("x");
+  event.set_error(error);
+  *event.mutable_why() = why;
+  put_words(event);
+  return event;
+}
+
+TEST(event_words, each_code_of_the_stream_has_a_sentence) {
+  for (int code = reason::COMMAND; code < reason::WAITS_FOR_VM; ++code) {
+    if (!reason::Code_IsValid(code)) continue;
+    const auto text = say(make_reason(static_cast<reason::Code>(code)));
+    EXPECT_FALSE(text.empty() || text.starts_with("reason ")) << code;
+  }
+}
+
+TEST(event_words, a_kind_is_the_noun_and_the_name_of_the_code_unless_a_command_names_it) {
+  EXPECT_EQ(event_of("vm", make_reason(reason::TOLD_TO_STOP_NOW)).kind(), "vm.stop");
+  EXPECT_EQ(event_of("vm", make_reason(reason::PLACED)).kind(), "vm.placed");
+  EXPECT_EQ(event_of("vm", make_reason(reason::MOVED)).kind(), "vm.moved");
+  EXPECT_EQ(event_of("vm", make_reason(reason::FINISHED)).kind(), "vm.finished");
+  EXPECT_EQ(event_of("vm", make_reason(reason::WELL)).kind(), "vm.well");
+  EXPECT_EQ(event_of("vm", make_reason(reason::UNWELL)).kind(), "vm.unwell");
+  EXPECT_EQ(event_of("vm", make_reason(reason::COPY_OUT)).kind(), "vm.copy_out");
+  EXPECT_EQ(event_of("task", make_reason(reason::TASK_DONE)).kind(), "task.done");
+}
+
+TEST(event_words, the_known_kinds_are_of_commands_and_codes_and_their_first_words) {
+  const auto known = known_kinds();
+  for (const char* kind : {"vm", "trash", "access.grant", "vm.stop", "vm.placed", "vm.copy_differs",
+                           "vm.verify_begun", "node.down", "task.failed", "events.gap"})
+    EXPECT_EQ(std::ranges::count(known, kind), 1) << kind;
+  for (const char* kind : {"", "vm.", "vms", "vm.told_to_stop", "node.stop"})
+    EXPECT_EQ(std::ranges::count(known, kind), 0) << kind;
+}
+
+TEST(event_words, a_command_without_a_sentence_goes_by_its_name) {
+  const auto why = make_reason(reason::COMMAND, {pb::Command::kNodeLease});
+  EXPECT_EQ(event_of("disk", why).kind(), "node.lease");
+  EXPECT_EQ(event_of("disk", why).text(), "disk x: `node lease` was carried out");
+  EXPECT_EQ(event_of("disk", why, 2).text(), "disk x: could not carry out `node lease`: not found");
+}
+
+TEST(event_words, what_a_newer_program_has_brought_goes_by_its_number) {
+  EXPECT_EQ(event_of("vm", make_reason(reason::COMMAND, {999})).kind(), "command.999");
+  EXPECT_EQ(event_of("vm", make_reason(static_cast<reason::Code>(999))).kind(), "vm.reason_999");
+  EXPECT_EQ(event_of("vm", make_reason(reason::READ_BACKUP), 99).text(),
+            "x: could not read it as a backup: error 99");
+}
+
+}  // namespace
+}  // namespace blixard::words

@@ -1,0 +1,520 @@
+// Every code has a sentence, and clusters of levels 0 and 1 keep theirs.
+#include "runtime/describe/reasons.hpp"
+#include "messages/errc.hpp"
+
+#include <gtest/gtest.h>
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+
+namespace blixard::words {
+namespace {
+
+using code = reason::Code;
+
+struct row {
+  reason why;
+  std::string text;
+};
+
+reason with_then(reason why, reason then) {
+  *why.mutable_then() = std::move(then);
+  return why;
+}
+
+reason process(std::string why) {
+  auto out = make_reason(reason::IS_PROCESS);
+  out.set_said(std::move(why));
+  return out;
+}
+
+reason fix(reason against, std::uint64_t is_home = 0) {
+  return because(make_reason(reason::FIX, {7, is_home}), against);
+}
+
+reason make(code c, std::initializer_list<std::uint64_t> n = {},
+            std::initializer_list<std::string_view> names = {}) {
+  return make_reason(c, n, names);
+}
+
+// As released programs write them, and members of levels 0 and 1 have to.
+
+std::vector<row> of_runs() {
+  return {
+      {said("exited with code 3"), "exited with code 3"},
+      {because(make(reason::FINISHED), said("exited with code 0")), "finished: exited with code 0"},
+      {make(reason::WAITS_FOR_LEASE), "waiting for this node's lease"},
+      {make(reason::LEASE_ENDED),
+       "stopped, since its node's lease ended and no leader renewed it; it starts again with the "
+       "next one"},
+      {make(reason::NOT_UP, {30'000}), "did not come up within 30 s"},
+      {because(make(reason::NOT_UP, {30'000}), said("oops")), "did not come up within 30 s: oops"},
+      {make(reason::NOT_BOOTED, {1500}), "the guest did not come up within 1.5 s"},
+      {make(reason::NOT_STOPPED, {20'000}), "did not shut down within 20 s and was killed"},
+      {make(reason::ASKED_TO_STOP, {12'000}), "asked to shut down; it has 12 s, then it is killed"},
+      {make(reason::DOES_NOT_DIE), "does not die though it was killed; trying again"},
+      {process("there is no QEMU"), "a process, no virtual machine: there is no QEMU"},
+      {make(reason::WILL_BE_PROCESS, {2}),
+       "will be a process, no virtual machine: node 2 does not offer QEMU"},
+      {with_then(said("boom"), make(reason::RESTARTS, {1, 3, 5000})),
+       "boom (restart 1 of 3 in 5 s)"},
+      {with_then(said("boom"), make(reason::GAVE_UP_AFTER, {5})),
+       "boom (gave up after 5 restarts)"},
+      {with_then(said("boom"), make(reason::STAYS_FAILED)),
+       "boom (not started again: its restart policy is 'never')"},
+      {with_then(said("boom"), make(reason::STARTS_AGAIN, {10'000})),
+       "boom (starts again in 10 s)"},
+  };
+}
+
+std::vector<row> of_places() {
+  const auto down = make(reason::NODE_DOWN, {3});
+  return {
+      {make(reason::NODE_SILENT, {2}), "node 2 does not answer: so it was when it last did"},
+      {because(make(reason::NODE_GAVE_UP, {2}), said("boom")), "node 2 gave it up: boom"},
+      {down, "node 3 is down"},
+      {make(reason::NODE_REMOVED, {3}), "node 3 was removed"},
+      {because(make(reason::WAITS_FOR_OTHER), down), "node 3 is down: waits for another node"},
+      {because(make(reason::WAITS_FOR_ITS), down), "node 3 is down: waits for it"},
+      {because(make(reason::DISK_AWAY, {3}), down), "its disk is on node 3, which is down"},
+      {because(make(reason::DISK_AWAY, {3, 1, 2}), make(reason::NODE_REMOVED, {3})),
+       "its disk is on node 3, which was removed; there is an older copy on node 1, 2"},
+      {because(make(reason::HOME_CANNOT, {3}), make(reason::NODE_STATE, {pb::NODE_DISK_FULL})),
+       "its disk is on node 3, which cannot take it now: has a full disk"},
+      {make(reason::COPY_UNSEEN, {3}),
+       "the copy of its disk on node 3 may be the newest, and has to be seen first"},
+      {make(reason::COPY_OLDER, {3}), "the copy of its disk on node 3 is older than the others"},
+      {make(reason::COPIES_OLDER, {3}),
+       "all copies of its disk are older than they were, as that on node 3: put back from backups? "
+       "The newest one counts, once all of their nodes are there"},
+      {make(reason::TARGET_CANNOT, {3}), "was to move to node 3, which cannot take it any more"},
+      {make(reason::NO_LEASE_HERE),
+       "does not run: this node has no lease, which only a leader with a majority gives"},
+      {make(reason::STANDS_STILL, {1'766'426'701'000}),
+       "stands still since 2025-12-22 18:05:01Z: this host is cut off from the cluster"},
+  };
+}
+
+std::vector<row> of_histories() {
+  return {
+      {make(reason::GOT_BACK, {3}), "goes on where it was: node 3 is back"},
+      {make(reason::RUNS, {1, 47}), "runs on node 1 as process 47"},
+      {make(reason::RUNS, {1, 47}, {"qemu", "kvm"}), "runs on node 1 as process 47, qemu (kvm)"},
+      {make(reason::RESUMED), "resumed"},
+      {make(reason::PAUSED), "paused"},
+      {because(make(reason::STOPPED), said("so")), "stopped: so"},
+      {because(make(reason::FAILED), said("so")), "failed: so"},
+      {make(reason::CREATED), "created"},
+      {make(reason::TOLD_TO_START), "told to start"},
+      {make(reason::TOLD_TO_STOP), "told to stop"},
+      {make(reason::TOLD_TO_STOP_NOW), "told to stop at once"},
+      {make(reason::TOLD_TO_RESTART), "told to restart"},
+      {make(reason::TOLD_TO_PAUSE), "told to pause"},
+      {make(reason::TOLD_TO_RESUME), "told to resume"},
+      {make(reason::TOLD_TO_GO), "told to be deleted"},
+      {make(reason::TOLD_TO_MOVE, {2}), "told to move to node 2"},
+      {make(reason::PLACED, {2, pb::STRATEGY_MOST_AVAILABLE, 84, 3}),
+       "placed on node 2: most_available, score 0.83, best of 3 that fit"},
+      {make(reason::PLACED, {2, is_pinned, 101, 1}), "placed on node 2: pinned, score 1.00"},
+      {make(reason::PLACED, {2, pb::STRATEGY_ROUND_ROBIN, 0, 0}), "placed on node 2: round_robin"},
+      {make(reason::MOVED, {1, 2}), "moved from node 1 to node 2"},
+      {because(make(reason::MAY_NOT_STAY, {1}), make(reason::NODE_STATE, {pb::NODE_DISK_FULL})),
+       "may not stay on node 1: has a full disk"},
+      {make(reason::STAYS, {1}), "stays on node 1, since the others lack something that it wrote"},
+      {make(reason::CHANGED), "changed"},
+      {make(reason::GOES_ON_AS_IT_WAS),
+       "no node has room for what it was given: it goes on as it was"},
+      {because(make(reason::WOULD_NEED, {1}), make(reason::MORE_VCPUS, {4, 2})),
+       "would need of node 1 4 vcpus more, and has 2"},
+      {because(make(reason::WOULD_NEED, {1}), make(reason::MORE_MEMORY, {1U << 30U, 1U << 20U})),
+       "would need of node 1 1 GiB of memory more, and has 1 MiB"},
+      {because(make(reason::WOULD_NEED, {1}), make(reason::PORT_TAKEN, {80})),
+       "would need of node 1 port 80, which another VM has there"},
+      {make(reason::HAS_NO_ROOM, {1}), "has no room on node 1 any more"},
+  };
+}
+
+std::vector<row> of_disks() {
+  return {
+      {make(reason::GOT_DISK, {}, {"data"}), "got disk 'data'"},
+      {make(reason::IS_TO_GET_DISK, {}, {"data"}), "is to get disk 'data'"},
+      {make(reason::GAVE_DISK, {}, {"data"}), "gave away disk 'data'"},
+      {make(reason::IS_TO_GIVE_DISK, {}, {"data"}), "is to give away disk 'data'"},
+      {make(reason::DISK_GROWS, {3ULL << 30U}, {"data"}),
+       "disk 'data' has 3 GiB from its next start on"},
+      {make(reason::GETS_NO_DISK), "gets no disk by itself any more: attach it again"},
+      {make(reason::GOES_BACK, {1}, {"before"}), "goes back to snapshot 'before'"},
+      {make(reason::GOES_BACK, {0}, {"debian"}), "goes back to image 'debian'"},
+      {make(reason::COPY_SKIPPED, {2, 3}),
+       "its owner does without the copy of its disk on node 2, 3"},
+      {make(reason::DISK_GIVEN_UP, {0, 2}), "its owner gave up its disk, which stays on node 2"},
+      {make(reason::DISK_GIVEN_UP, {1, 2, 3}),
+       "its owner gave up its disk, which stays on node 2, 3; it goes on from the older copy on "
+       "node 1"},
+      {make(reason::COPY_OUT, {2}),
+       "the copy of its disk on node 2 is out: it misses what is written from now on"},
+      {make(reason::COPY_WHOLE, {2, 0}), "node 2 has all of its disk"},
+      {make(reason::COPY_WHOLE, {2, 5}),
+       "node 2 has all of its disk, and had differed in 5 places of 64 KiB"},
+  };
+}
+
+std::vector<row> against_nodes() {
+  return {
+      {make(reason::PINNED, {2}), "the VM is pinned to node 2"},
+      {make(reason::NAMES_NO_NODE), "manual placement names no node"},
+      {make(reason::NODE_STATE, {pb::NODE_DOWN}), "is down: its lease expired"},
+      {make(reason::NODE_STOPS), "has stopped for a moment, as it said"},
+      {make(reason::READ_ONLY), "has a data directory that cannot be written"},
+      {make(reason::NODE_LEAVES),
+       "is leaving: it was removed, and may run VMs until its lease has ended (about 8 s)"},
+      {make(reason::LACKS_BACKEND, {}, {"qemu"}), "has no backend that can run VMs"},
+      {make(reason::LACKS_BACKEND, {}, {"qemu", "process"}),
+       "needs backend qemu, the node has process"},
+      {make(reason::LACKS_GUEST, {}, {"/g"}),
+       "has no guest in /g, and the VM names nothing else to boot"},
+      {make(reason::LACKS_LABEL, {0, 0, 0}, {"zone", "eu", ""}),
+       "needs label zone=eu, the node has no zone"},
+      {make(reason::LACKS_LABEL, {1, 1, 1}, {"zone", "", "us"}),
+       "needs no label zone, the node has zone=us"},
+      {make(reason::LACKS_VCPUS, {1, 0, 8}), "needs 1 vcpu, 0 of 8 vcpus free"},
+      {make(reason::LACKS_MEMORY, {1U << 30U, 0, 1U << 30U}),
+       "needs 1 GiB memory, 0 B of 1 GiB free"},
+      {make(reason::LACKS_DISK, {1U << 30U, 0, 1U << 30U}), "needs 1 GiB disk, 0 B of 1 GiB free"},
+      {make(reason::GROUP_FULL, {2, 1}, {"db"}),
+       "anti-affinity group 'db' allows 1 per node, 2 here"},
+      {make(reason::PORT_TAKEN, {80}), "another VM has port 80 of the node"},
+      {make(reason::DISK_ELSEWHERE, {2, 3, 5}), "the VM's disk is on nodes 2, 3 and 5"},
+  };
+}
+
+std::vector<row> released() {
+  std::vector<row> all;
+  for (const auto& rows : {of_runs(), of_places(), of_histories(), of_disks(), against_nodes()})
+    all.insert(all.end(), rows.begin(), rows.end());
+  return all;
+}
+
+std::vector<std::pair<reason, std::string>> of_kept_data() {
+  return {
+      {make(reason::TOLD_TO_VERIFY, {2}),
+       "told to compare the copies of its disk, and to repair them with the data of node 2"},
+      {make(reason::VERIFY_DUE), "the regular comparison of the copies of its disk begins"},
+      {make(reason::VERIFY_ABORTED),
+       "the comparison of the copies of its disk ended without a result"},
+      {make(reason::COPIES_EQUAL, {1, 2}), "the copies on nodes 1 and 2 are equal"},
+      {make(reason::COPY_DIFFERS, {2, 1, 256, 1, 1}),
+       "the copy on node 2 differs from that on node 1 in at least 256 blocks of 64 KiB; it is "
+       "overwritten there with the data of node 1"},
+      {make(reason::COPY_UNREADABLE, {2, 64}),
+       "node 2 cannot read parts of its copy: 64 blocks of 64 KiB could not be compared"},
+      {make(reason::UNDELETED, {}, {"db"}), "taken back from the trash, where it was called 'db'"},
+      {make(reason::BACK_WITHOUT, {}, {"--env", "--ip"}),
+       "it is back without what it had from --env, --ip: see `help vm set`"},
+      {make(reason::BACK_WITHOUT_DISK, {}, {"data"}), "it is back without disk 'data'"},
+      {make(reason::BACK_UNSEEN, {3}),
+       "its disk was on node 3, and has not been found there; it does not start without it"},
+      {make(reason::TRASH_DELETED), "deleted from the trash"},
+      {make(reason::JOB_ENDED, {0, 3}), "ended with exit code 3"},
+      {make(reason::TIME_IS_UP), "to be deleted: its time is up"},
+      {make(reason::GOES_ON_EXIT), "to be deleted: it has ended"},
+      {make(reason::JOB_LIFTED), "no longer goes by itself: --ttl and --on-exit are lifted"},
+      {make(reason::TRASH_EXPIRED), "deleted from the trash: its time there is over"},
+      {make(reason::TRASH_MADE_ROOM, {3}), "deleted from the trash: node 3 needed the room"}};
+}
+
+TEST(words, say_what_a_comparison_has_found_and_what_became_of_a_deleted_vm) {
+  for (const auto& [why, text] : of_kept_data()) EXPECT_EQ(say(why), text);
+}
+
+std::vector<row> of_saved_memory() {
+  return {{make(reason::TOLD_TO_SUSPEND), "told to suspend"},
+          {make(reason::SAVES_MEMORY, {3 << 20}), "its memory is being saved: 3 MiB so far"},
+          {make(reason::SUSPENDED, {2, 3 << 20}), "suspended: its memory takes 3 MiB on node 2"},
+          {because(make(reason::NOT_SUSPENDED), said("no room")),
+           "its memory could not be saved: no room"},
+          {make(reason::WAITS_WITH_MEMORY, {2, 0}), "its memory is on node 2, which is down"},
+          {make(reason::LOADS_MEMORY, {40}), "its memory is being loaded: 40 %"},
+          {make(reason::RESUMED_FROM_MEMORY), "resumed with its saved memory"},
+          {make(reason::NOT_RESUMED), "it could not be resumed, and stays suspended"},
+          {make(reason::MEMORY_DISCARDED), "its saved memory is discarded"},
+          {make(reason::MEMORY_LOST),
+           "its saved memory is lost, so its guest boots as after a power cut"},
+          {make(reason::MEMORY_NOT_THERE, {2}), "node 2 has no file of it"}};
+}
+
+TEST(words, say_what_became_of_saved_memory) {
+  for (const auto& [why, text] : of_saved_memory()) EXPECT_EQ(say(why), text);
+}
+
+TEST(words, of_levels_0_and_1_stay_as_they_were_released) {
+  for (const auto& [why, text] : released()) EXPECT_EQ(say(why, 1), text);
+}
+
+TEST(words, of_later_levels_may_be_plainer) {
+  const auto needs = [](const reason& lack) {
+    return say(because(make(reason::WOULD_NEED, {1}), lack));
+  };
+  EXPECT_EQ(needs(make(reason::MORE_VCPUS, {4, 2})),
+            "needs 4 more vcpus on node 1, which has 2 free");
+  EXPECT_EQ(needs(make(reason::MORE_VCPUS, {1, 0})),
+            "needs 1 more vcpu on node 1, which has 0 free");
+  EXPECT_EQ(say(make(reason::NODE_SILENT, {2})),
+            "node 2 is unreachable; this is the VM's last known state");
+}
+
+std::vector<std::pair<reason, std::string>> about_health() {
+  const auto silent = make(reason::PORT_SILENT, {22, 5000});
+  auto refuses = make(reason::AGENT_REFUSES);
+  refuses.set_said("disabled");
+  return {
+      {make(reason::WELL), "is well"},
+      {because(make(reason::UNWELL, {1}), silent),
+       "unwell after a failed check: port 22 does not answer within 5 s"},
+      {make(reason::NEVER_WELL, {60'000}), "not well within 60 s of its start"},
+      {make(reason::PORT_REFUSES, {22}), "port 22 refuses the connection"},
+      {make(reason::PORT_SILENT, {22, 0}), "port 22 does not answer"},
+      {make(reason::HTTP_STATUS, {80, 503}), "port 80 answers with status 503"},
+      {make(reason::NO_AGENT),
+       "no agent runs in the guest; install one there: `apt-get install -y qemu-guest-agent && "
+       "systemctl start qemu-guest-agent` (or dnf)"},
+      {make(reason::AGENT_SILENT, {5000}), "the guest's agent does not answer within 5 s"},
+      {refuses, "the guest's agent failed: disabled"},
+      {make(reason::CHECK_EXITED, {2}), "the check exited with code 2"},
+      {make(reason::CHECK_TOO_SLOW, {5000}), "the check did not end within 5 s"},
+      {make(reason::NO_WAY_TO_PORT, {80, 1}),
+       "not checked: its node cannot reach port 80 of the guest; forward it with --port HOST:80"},
+      {make(reason::NO_GUEST), "not checked: a process stands in for the virtual machine"}};
+}
+
+TEST(words, about_health_name_what_has_failed) {
+  for (const auto& [why, text] : about_health()) EXPECT_EQ(say(why), text);
+}
+
+std::vector<std::pair<reason, std::string>> about_tasks() {
+  const auto of_drain = [](code what) { return make(what, {7, pb::Task::DRAIN, 2}); };
+  return {
+      {because(make(reason::WAITS_FOR_VM, {}, {"shop", "db"}), make(reason::HAS_ITS_TURN)),
+       "shop/db waits for its turn"},
+      {make(reason::WAITS_FOR_DISK, {}, {"shop", "data"}), "disk shop/data has a copy on the node"},
+      {make(reason::IS_MOVING, {2}), "moves to node 2"},
+      {make(reason::IS_BOUND, {0}), "is pinned to the node"},
+      {make(reason::FITS_NOWHERE), "fits on no other node"},
+      {make(reason::HAS_ITS_TURN), "waits for its turn"},
+      {make(reason::LACKS_COPY, {2}), "node 2 has only part of the disk"},
+      {make(reason::IS_ENDING, {2}), "shuts down on node 2"},
+      {make(reason::COPY_IS_HERE, {0}), "has a copy of its disk on the node"},
+      {make(reason::DOES_NOT_RUN), "the VM does not run; this goes on when it does"},
+      {of_drain(reason::TASK_BEGUN), "drain node 2 has begun"},
+      {of_drain(reason::TASK_DONE), "drain node 2 is done"},
+      {because(of_drain(reason::TASK_FAILED), said("so")), "drain node 2 has failed: so"},
+      {of_drain(reason::TASK_CANCELLED), "drain node 2 was cancelled"},
+      {of_drain(reason::TASK_TO_STOP), "drain node 2 is told to stop"},
+      {make(reason::NODE_BEGAN_ANEW, {2}), "node 2 was started again"},
+      {make(reason::MOVE_CANCELLED, {2}), "its move was cancelled: it stays on node 2"},
+      {make(reason::CLUSTER_IS_NEW), "the cluster was recovered or restored"}};
+}
+
+std::vector<row> about_moves() {
+  const auto so = [](reason why) { return because(std::move(why), said("so")); };
+  return {{make(reason::COLD_AS_ASKED), "--cold was given"},
+          {so(make(reason::COLD_AFTER_FAILURES, {3})), "moving it live has failed in 3 tries: so"},
+          {make(reason::MOVE_STALLED, {60'000}), "nothing happened for 60 s"},
+          {make(reason::MEMORY_DIFFERS), "its memory differed on the two nodes"},
+          {make(reason::TARGET_IS_AWAY, {2}), "node 2 is down"},
+          {make(reason::TARGET_COPY_OUT, {2}), "the copy of its disk on node 2 went out of sync"},
+          {make(reason::MOVED_LIVE, {1, 2, 42, 1}),
+           "moved live from node 1 to node 2; the guest stood still for 42 ms, and its memory was "
+           "equal on both"},
+          {make(reason::MOVED_WITHOUT, {1, 2}),
+           "moved from node 1 to node 2, but its memory was lost there: it starts anew"},
+          {so(make(reason::TRY_FAILED, {2})), "a try to move it live to node 2 has failed: so"},
+          {so(make(reason::MOVE_FAILED, {2, 1, 3})),
+           "stays on node 3 after 1 try to move it live to node 2: so"},
+          {so(make(reason::MOVES_COLD, {2})), "moves cold to node 2: so"},
+          {make(reason::TOLD_TO_MOVE_LIVE, {2}), "told to move live to node 2"},
+          {make(reason::SENDS_MEMORY, {2}), "its memory goes to node 2"}};
+}
+
+TEST(words, about_moves_say_how_they_go_and_how_they_have_ended) {
+  for (const auto& [why, text] : about_moves()) EXPECT_EQ(say(why), text);
+}
+
+TEST(words, about_tasks_say_what_they_wait_for_and_how_they_have_ended) {
+  for (const auto& [why, text] : about_tasks()) EXPECT_EQ(say(why), text);
+}
+
+std::vector<std::pair<reason, std::string>> about_policies() {
+  const auto by = [](code what, std::initializer_list<std::uint64_t> n = {}) {
+    return make_reason(what, n, {"nightly", "db@nightly-20270101"});
+  };
+  constexpr auto no_room = static_cast<std::uint64_t>(errc::unplaceable);
+  return {
+      {by(reason::POLICY_DUE, {20270102, 1}), "is due for 2027-01-02, after it has missed 1 date"},
+      {by(reason::POLICY_ACTED, {pb::Policy::START, 3, 1}), "has told 3 VMs to start; 1 could not"},
+      {by(reason::POLICY_SKIPPED, {pb::Policy::START, no_room}),
+       "not started by policy nightly: no node can take it"},
+      {by(reason::CLOCK_PUT_BACK),
+       "goes by the present date again: the leader's clock was put back by more than a day"},
+      {by(reason::BACKED_UP, {1U << 30U, 1U << 20U, 180'000}),
+       "backed up by policy nightly in 3 min: 1 GiB, and its store has grown by 1 MiB"},
+      {because(by(reason::BACKUP_FAILED, {4, 0}), said("so")),
+       "its backup by policy nightly has failed: so (attempt 4; the last one for this date)"},
+      {because(by(reason::SNAPSHOT_FAILED), said("so")),
+       "its snapshot by policy nightly has failed: so"},
+      {by(reason::SNAPSHOT_EXPIRED),
+       "its snapshot db@nightly-20270101 was deleted by policy nightly"},
+      {by(reason::BACKUP_LATE, {86'400'000}),
+       "its backup by policy nightly is late: the last good one is of 1970-01-02 00:00:00Z"},
+      {by(reason::SNAPSHOT_LATE),
+       "its snapshot by policy nightly is late: there is no good one yet"},
+      {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 1}, {"/b"}),
+       "its backup of 1970-01-02 00:00:00Z was deleted from /b"},
+      {make_reason(reason::BACKUP_WAS_DELETED, {86'400'000, 3}, {"/b"}),
+       "3 of its backups were deleted from /b, the newest of 1970-01-02 00:00:00Z"},
+      {by(reason::RUN_CANCELLED), "it was cancelled"},
+      {make_reason(reason::RUN_OVERDUE, {5400}),
+       "it was ended at its time limit of 90m; see `help policy set` for --time-limit"},
+      {by(reason::LACKS_SECRETS),
+       "the cluster does not have the secrets of its target: `policy set nightly --secrets FILE`"},
+      {by(reason::POLICY_PAUSED), "policy nightly is paused"},
+      {by(reason::DISK_UNREACHED), "no node with a good copy of its disk is up"},
+      {by(reason::RUN_IN_LINE), "its turn is still to come"}};
+}
+
+TEST(words, about_policies_say_what_was_done_and_what_comes_next) {
+  for (const auto& [why, text] : about_policies()) EXPECT_EQ(say(why), text);
+}
+
+std::vector<std::pair<reason, std::string>> about_restores() {
+  constexpr std::uint64_t taken = 1'798'250'407'000;
+  return {{because(make(reason::BACKUP_TEST_PASSED, {taken}), make(reason::AGENT_ANSWERED)),
+           "the backup of 2026-12-26 02:00:07Z has passed its test: the guest's agent answered"},
+          {because(make(reason::BACKUP_TEST_FAILED, {0}), said("so")),
+           "its backup has failed its test: so"},
+          {because(make(reason::BACKUP_NOT_TESTED, {0}), said("so")),
+           "its backup could not be tested: so"},
+          {make(reason::AGENT_ANSWERED), "the guest's agent answered"},
+          {make(reason::TEXT_APPEARED, {}, {"up\x1b"}), "'up\\x1b' appeared on the console"},
+          {make(reason::NO_SIGN_OF_LIFE, {600}, {"login:"}),
+           "no agent answered and 'login:' did not appear on the console within 600 s"},
+          {because(make(reason::ENDED_IN_TEST), said("so")), "the VM did not come up: so"},
+          {make(reason::CAME_FROM_BACKUP, {taken}, {"web"}),
+           "restored from the backup of 2026-12-26 02:00:07Z of VM 'web'"}};
+}
+
+TEST(words, about_restores_say_which_backup_and_what_came_of_it) {
+  for (const auto& [why, text] : about_restores()) EXPECT_EQ(say(why), text);
+}
+
+std::vector<std::pair<reason, std::string>> of_memory_that_stays() {
+  const auto of_node = [](reason::Code code) {
+    auto out = make(code, {2});
+    out.set_said("so");
+    return out;
+  };
+  return {{of_node(reason::TARGET_REFUSES), "node 2 cannot take its memory: so"},
+          {of_node(reason::MEMORY_NOT_SENT), "its memory has not reached node 2: so"},
+          {make(reason::RUN_IS_PROCESS), "it is a process"},
+          {make(reason::RUN_IS_OLD), "an earlier version of Blixard has started it"},
+          {make(reason::RUN_NOT_COPIED), "it was started with a single copy of its disk"},
+          {make(reason::RUN_HAS_FORWARDS),
+           "its QEMU forwards its ports, because its node has no network for VMs"}};
+}
+
+TEST(words, about_memory_say_why_it_has_not_moved) {
+  for (const auto& [why, text] : of_memory_that_stays()) EXPECT_EQ(say(why), text);
+}
+
+TEST(words, there_are_some_for_every_code) {
+  // Of a fix, or inside another reason.
+  std::set<int> known{reason::NOTHING,      reason::RESTARTS,     reason::GAVE_UP_AFTER,
+                      reason::STAYS_FAILED, reason::STARTS_AGAIN, reason::MORE_VCPUS,
+                      reason::MORE_MEMORY,  reason::ADD_NODE,     reason::PIN_TO_KNOWN,
+                      reason::FIX,          reason::DO_WITHOUT};
+  for (const auto& [why, text] : about_policies()) known.insert(why.code());
+  for (const auto& [why, text] : of_kept_data()) known.insert(why.code());
+  for (const auto& [why, text] : released()) known.insert(why.code());
+  for (int of_events = reason::COMMAND; of_events < reason::WAITS_FOR_VM; ++of_events)
+    known.insert(of_events);  // events_test.cpp
+  EXPECT_EQ(say(make(reason::STARTS_AFTER, {}, {"db"})), "waiting until VM 'db' runs");
+  known.insert(reason::STARTS_AFTER);
+  for (int code = reason::COPIES_NEED_AGENT; code <= reason::GUEST_NOT_RENEWED; ++code)
+    known.insert(code);  // the texts: the tests of a guest's identity
+  EXPECT_EQ(say(make(reason::OPENED_SCREEN)), "opened its screen");
+  known.insert(reason::OPENED_SCREEN);
+  for (const auto& [why, text] : about_moves()) known.insert(why.code());
+  for (const auto one : {reason::LACKS_SWTPM, reason::GOT_NEW_TPM, reason::HAS_VIRTIO_DRIVER}) {
+    EXPECT_FALSE(say(make(one)).starts_with("reason ")) << one;  // the texts: tpm_state_test.cpp
+    known.insert(one);
+  }
+  for (int code = reason::BEGAN_WARM; code <= reason::WARM_NOT_COPIED; ++code) {
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);  // the texts: warm_state_test.cpp
+  }
+  for (const auto& [why, text] : about_restores()) known.insert(why.code());
+  for (const auto& [why, text] : of_saved_memory()) known.insert(why.code());
+  for (const auto& [why, text] : of_memory_that_stays()) known.insert(why.code());
+  for (int code = reason::LACKS_FIRMWARE; code <= reason::RESETS_VARIABLES; ++code) {
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);  // the texts: the tests of firmware
+  }
+  for (int of_devices = reason::LACKS_DEVICE; of_devices <= reason::DISK_LIMITED; ++of_devices)
+    known.insert(of_devices);  // tests/unit/combined/devices
+  for (const auto& [why, text] : about_health()) known.insert(why.code());
+  for (const auto& [why, text] : about_tasks()) known.insert(why.code());
+  for (int code = reason::COLD_BY_LEVEL; code <= reason::NO_ROOM_BY_COPY; ++code) {
+    if (!reason::Code_IsValid(code)) continue;  // the texts: mobility_test.cpp, drain_test.cpp
+    EXPECT_FALSE(say(make(static_cast<reason::Code>(code))).starts_with("reason ")) << code;
+    known.insert(code);
+  }
+  const auto* codes = reason::Code_descriptor();
+  for (int i = 0; i < codes->value_count(); ++i)
+    EXPECT_TRUE(known.contains(codes->value(i)->number()))
+        << codes->value(i)->name() << " has no sentence in this test";
+}
+
+TEST(words, of_what_a_newer_program_brought_say_all_that_there_is) {
+  auto why = because(make_reason(static_cast<code>(999), {1, 2}, {"x"}), said("so"));
+  EXPECT_EQ(say(why), "reason 999 (1, 2) 'x': so");
+  EXPECT_EQ(say(reason{}), "");
+}
+
+TEST(words, of_an_entry_that_lacks_something_are_no_less_a_sentence) {
+  const auto* codes = reason::Code_descriptor();
+  for (int i = 0; i < codes->value_count(); ++i) {
+    const auto bare = make_reason(static_cast<code>(codes->value(i)->number()));
+    const bool is_silent = bare.code() == reason::NOTHING || bare.code() == reason::SAID;
+    EXPECT_EQ(say(bare).empty(), is_silent) << codes->value(i)->name();
+    reasons fixes;
+    *fixes.Add() = fix(bare);
+    *fixes.Add() = bare;
+    EXPECT_NE(say_fixes(fixes), "");
+  }
+}
+
+TEST(words, of_a_fix_name_what_can_be_typed) {
+  const auto said_of = [](std::initializer_list<reason> all, std::uint32_t level = 1) {
+    reasons fixes;
+    for (const auto& one : all) *fixes.Add() = one;
+    return say_fixes(fixes, level);
+  };
+  const auto cordoned = make_reason(reason::NODE_STATE, {pb::NODE_CORDONED});
+  EXPECT_EQ(said_of({fix(cordoned)}, 0), "uncordon node 7");
+  EXPECT_EQ(said_of({fix(cordoned), fix(make_reason(reason::PORT_TAKEN, {80}))}),
+            "`node uncordon 7`, and forward another port of the host than 80 or add a node");
+  EXPECT_EQ(said_of({fix(make_reason(reason::NODE_STATE, {pb::NODE_DRAINING}))}, 2),
+            "`node undrain 7`");
+  const auto memory = make_reason(reason::LACKS_MEMORY, {3U << 30U, 1U << 30U, 2U << 30U});
+  EXPECT_EQ(said_of({fix(memory)}),
+            "add a node with at least 3 GiB memory or ask for at most 1 GiB memory");
+  EXPECT_EQ(said_of({fix(memory, 1), make_reason(reason::DO_WITHOUT, {}, {"db", "shop"})}),
+            "give node 7 at least 3 GiB memory, or start it elsewhere without what is there: `vm "
+            "start db --tenant shop --accept-loss`");
+}
+
+}  // namespace
+}  // namespace blixard::words

@@ -1,0 +1,79 @@
+// The parts that need neither a node nor a disk.
+#include <gtest/gtest.h>
+
+#include "runtime/disks/io/flush_predictor.hpp"
+#include "runtime/disks/io/layout.hpp"
+#include "runtime/disks/io/nbd.hpp"
+#include "runtime/disks/io/wire.hpp"
+
+namespace blixard::disks {
+namespace {
+
+TEST(wire, a_message_comes_back_as_it_was_and_damage_is_noticed) {
+  const envelope e{{.what = verb::checksums,
+                    .disk = 3,
+                    .result = errc::disk_full,
+                    .op = 1ULL << 60,
+                    .offset = 1ULL << 50,
+                    .length = 77},
+                   4096,
+                   0xDEADBEEF};
+  auto bytes = encode(e);
+  const auto back = decode(bytes);
+  ASSERT_TRUE(back);
+  EXPECT_EQ(back->head, e.head);
+  EXPECT_EQ(back->body_bytes, e.body_bytes);
+  EXPECT_EQ(back->body_crc, e.body_crc);
+  for (auto& byte : bytes) {
+    byte ^= std::byte{4};
+    EXPECT_FALSE(decode(bytes));
+    byte ^= std::byte{4};
+  }
+  EXPECT_FALSE(decode(encode({e.head, body_max_bytes + 1, 0})));
+}
+
+/// In which of the writes of "w w F w F ..." a sync begins.
+std::string syncs(std::string_view story) {
+  flush_rhythm r;
+  std::string out;
+  for (const char c : story) {
+    if (c == 'F') r.flushed();
+    out += c == 'w' && r.wrote() ? 'S' : c;
+  }
+  return out;
+}
+
+TEST(flush_rhythm, a_guest_that_repeats_itself_is_believed) {
+  EXPECT_EQ(syncs("wFwFwFwFwF"), "wFwFwFwFSF");
+  EXPECT_EQ(syncs("wwwFwFwwwFwFwwwFwF"), "wwwFwFwwwFwFwwSFSF");
+}
+
+TEST(flush_rhythm, one_that_does_not_is_waited_for) {
+  EXPECT_EQ(syncs("wFwwFwwwFwwwwFwwwwwF"), "wFwwFwwwFwwwwFwwwwwF");
+  EXPECT_EQ(syncs("wwwwwwwwwwww"), "wwwwwwwwwwww");
+  std::string many;
+  for (int i = 0; i < 5; ++i) many.append(flush_rhythm::writes_max + 1, 'w').push_back('F');
+  EXPECT_EQ(syncs(many), many);
+}
+
+TEST(layout, disks_lie_end_to_end_and_each_begins_with_a_range) {
+  layout l;
+  l.add(3 * range_bytes + 512);
+  l.add(range_bytes);
+  l.add(5 * range_bytes);
+  EXPECT_EQ(l.ranges(), 10U);
+  EXPECT_EQ(l.ranges_of({0, 0, 1}), (copies::stretch{0, 1}));
+  EXPECT_EQ(l.ranges_of({0, range_bytes - 1, 2}), (copies::stretch{0, 2}));
+  EXPECT_EQ(l.ranges_of({2, range_bytes, range_bytes}), (copies::stretch{6, 1}));
+  std::vector<std::pair<place, std::uint32_t>> seen;
+  l.for_each_place({2, 5},
+                   [&](const place& p, std::uint32_t first) { seen.emplace_back(p, first); });
+  const std::vector<std::pair<place, std::uint32_t>> wanted{
+      {{0, 2 * range_bytes, range_bytes + 512}, 0},
+      {{1, 0, range_bytes}, 2},
+      {{2, 0, 2 * range_bytes}, 3}};
+  EXPECT_EQ(seen, wanted);
+}
+
+}  // namespace
+}  // namespace blixard::disks

@@ -1,0 +1,262 @@
+// What a node does for those that write copies to it: one after the other, within bounds.
+#include "runtime/disks/io/replica_server.hpp"
+
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <optional>
+
+#include "messages/uuid.hpp"
+#include "runtime/disks/io/checksums.hpp"
+#include "runtime/disks/io/link.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/net/transport/handshake.hpp"
+#include "tests/unit/disks/remote_node.hpp"
+
+namespace blixard::disks {
+namespace {
+
+using namespace test;
+using namespace std::chrono_literals;
+
+constexpr std::uint64_t kept_disk_bytes = 4 * limits::MiB;
+
+/// The writer's end, one question at a time.
+class asker {
+ public:
+  struct heard {
+    message head;
+    std::string body;
+    error failure{.code = errc::ok, .message = {}, .hint = {}};  // the connection is gone
+  };
+
+  explicit asker(const far_node& to, std::uint64_t generation = 1,
+                 const std::string& uuid = disk_uuid, std::uint64_t bytes = kept_disk_bytes) {
+    who_.self = node_id{1};
+    who_.cluster = cluster;
+    who_.owner = R"({"vm":5})";
+    who_.disks.push_back({uuid_of(uuid), bytes});
+    auto ok = link_.dial(node_id{2}, to.address(), generation);
+    while (ok && link_.now() != link::state::ready) ok = turn();
+    if (!ok) failure_ = ok.error();
+  }
+  /// Why it was not let in.
+  [[nodiscard]] const std::optional<error>& failure() const { return failure_; }
+  [[nodiscard]] copies::stamp told() const { return link_.told(); }
+
+  heard ask(message m, std::string_view body = {}) {
+    m.op = ++op_;
+    link_.send(m, slice::copy_of(body));
+    return listen();
+  }
+  heard listen() {
+    for (auto ok = link_.flush(); ok; ok = turn()) {
+      const auto next = link_.next();
+      if (!next) return {{}, {}, next.error()};
+      if (!*next || (*next)->head.what == verb::alive) continue;
+      const auto& said = (*next)->body;
+      return {(*next)->head, {reinterpret_cast<const char*>(said.data()), said.size()}};
+    }
+    return {{}, {}, make_error(errc::unavailable, "gone")};
+  }
+
+ private:
+  tl::expected<void, error> turn() {
+    pollfd p{link_.fd(), link_.events(), 0};
+    if (::poll(&p, 1, 20'000) != 1)
+      return tl::unexpected(make_error(errc::timeout, "nothing within 20 s"));
+    return link_.turn();
+  }
+
+  writer_facts who_;
+  net::tls_scratch scratch_;
+  link link_{who_, scratch_};
+  std::optional<error> failure_;
+  std::uint64_t op_ = 0;
+};
+
+/// Whether the other side closes it, whatever it says before.
+bool is_closed(const unique_fd& socket) {
+  for (std::array<char, 4096> heard{};;) {
+    pollfd p{socket.get(), POLLIN, 0};
+    if (::poll(&p, 1, 20'000) != 1) return false;
+    if (::recv(socket.get(), heard.data(), heard.size(), 0) <= 0) return true;
+  }
+}
+
+/// A connection whose handshake is done, and that says no more.
+unique_fd greeted(const far_node& to) {
+  auto socket = net::start_connect(net::address::loopback(to.port()));
+  CHECK(socket.has_value());
+  net::hello h;
+  h.role = net::peer_role::peer;
+  h.chan = net::channel::disk;
+  h.node = node_id{1};
+  const auto frame = net::encode_hello(h);
+  const auto header = encode(frame->header());
+  std::string bytes(reinterpret_cast<const char*>(header.data()), header.size());
+  bytes += frame->body().text();
+  pollfd p{socket->get(), POLLOUT, 0};
+  CHECK_EQ(::poll(&p, 1, 20'000), 1);
+  CHECK_EQ(::send(socket->get(), bytes.data(), bytes.size(), MSG_NOSIGNAL),
+           static_cast<ssize_t>(bytes.size()));
+  p.events = POLLIN;
+  CHECK_EQ(::poll(&p, 1, 20'000), 1);
+  return std::move(*socket);
+}
+
+message write_at(std::uint64_t offset) { return {.what = verb::write, .offset = offset}; }
+
+TEST(keeper, makes_a_sparse_file_and_says_whose_it_is) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker a{node};
+  ASSERT_FALSE(a.failure()) << a.failure()->message;
+  EXPECT_EQ(a.told(), copies::stamp{}) << "a new file proves nothing";
+  struct stat info {};
+  ASSERT_EQ(::stat(data_in(data).c_str(), &info), 0);
+  EXPECT_EQ(info.st_size, static_cast<off_t>(kept_disk_bytes));
+  EXPECT_EQ(info.st_blocks, 0);
+  EXPECT_EQ(content(folder_of(data.path(), disk_uuid) + "/vm.json"), R"({"vm":5})");
+}
+
+TEST(keeper, writes_reads_and_compares) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker a{node};
+  const std::string text(range_bytes, 'x');
+  EXPECT_EQ(a.ask(write_at(range_bytes), text).head.result, errc::ok);
+  EXPECT_EQ(a.ask({.what = verb::flush}).head.result, errc::ok);
+  EXPECT_TRUE(a.ask({.what = verb::read, .offset = range_bytes, .length = range_bytes}).body ==
+              text);
+  const auto sums = a.ask({.what = verb::checksums, .length = 4 * range_bytes}).body;
+  ASSERT_EQ(sums.size(), 4 * checksum_bytes);
+  const auto sum = [&](std::size_t i) { return sums.substr(i * checksum_bytes, checksum_bytes); };
+  EXPECT_NE(sum(1), sum(0));
+  EXPECT_EQ(sum(2), sum(0));
+  EXPECT_EQ(a.ask(write_at(0), std::string(range_bytes, '\0')).head.result, errc::ok);
+  EXPECT_EQ(a.ask({.what = verb::checksums, .length = range_bytes}).body, sum(2))
+      << "zeroes are as good as a hole";
+}
+
+TEST(keeper, a_stamp_proves_the_file_that_it_was_written_for) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  const copies::stamp whole{7, copies::stamp::word::whole};
+  EXPECT_EQ(asker{node}.ask({.what = verb::stamp, .offset = 7, .length = 1}).head.result, errc::ok);
+  EXPECT_EQ(asker{node}.told(), whole);
+  const auto path = data_in(data);
+  std::filesystem::copy_file(path, path + ".backup");
+  std::filesystem::rename(path + ".backup", path);
+  EXPECT_EQ(asker{node}.told(), (copies::stamp{7, copies::stamp::word::returned}));
+}
+
+TEST(keeper, a_newer_connection_ends_the_older_one) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker older{node, 3};
+  asker newer{node, 3};
+  ASSERT_FALSE(newer.failure()) << newer.failure()->message;
+  EXPECT_EQ(older.ask(write_at(0), "x").failure.code, errc::unavailable);
+  EXPECT_EQ(newer.ask(write_at(0), "y").head.result, errc::ok);
+  const asker too_old{node, 2};
+  ASSERT_TRUE(too_old.failure());
+  EXPECT_EQ(too_old.failure()->code, errc::conflict);
+  EXPECT_EQ(newer.ask(write_at(0), "z").head.result, errc::ok);
+}
+
+TEST(keeper, a_copy_that_is_released_has_no_writer_until_it_is_given_back) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker writer{node};
+  auto lock = node.copies().release(disk_uuid);
+  ASSERT_TRUE(lock) << lock.error().message;
+  EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::unavailable);
+  const asker refused{node, 99};
+  ASSERT_TRUE(refused.failure());
+  EXPECT_EQ(refused.failure()->code, errc::conflict);
+  EXPECT_FALSE(node.copies().release(disk_uuid)) << "it is held";
+  lock->reset();
+  EXPECT_FALSE(asker{node}.failure());
+}
+
+TEST(keeper, the_connections_of_one_node_can_be_ended) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker writer{node};
+  node.copies().end_those_of(node_id{3});
+  EXPECT_EQ(writer.ask(write_at(0), "x").failure.code, errc::ok);
+  node.copies().end_those_of(node_id{1});
+  EXPECT_EQ(writer.listen().failure.code, errc::unavailable);
+}
+
+TEST(keeper, what_makes_no_sense_is_refused_and_the_rest_goes_on) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  asker a{node};
+  const auto code = [&](const message& m, std::string_view body = {}) {
+    return a.ask(m, body).head.result;
+  };
+  EXPECT_EQ(code(write_at(kept_disk_bytes - 1), "xy"), errc::invalid_argument);
+  EXPECT_EQ(code(write_at(UINT64_MAX), "xy"), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::write, .disk = 1}, "x"), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::write, .disk = 255}, "x"), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::read, .length = kept_disk_bytes}), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::checksums, .offset = 1, .length = 5}), errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::zeroes, .offset = 1, .length = kept_disk_bytes}),
+            errc::invalid_argument);
+  EXPECT_EQ(code({.what = verb::stamp, .offset = 1, .length = 9}), errc::invalid_argument);
+  EXPECT_EQ(code(write_at(kept_disk_bytes - 2), "xy"), errc::ok);
+}
+
+TEST(keeper, a_file_is_made_larger_and_never_smaller) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  EXPECT_FALSE(asker(node, 1, disk_uuid, 2 * kept_disk_bytes).failure());
+  EXPECT_FALSE(asker(node, 1, disk_uuid, kept_disk_bytes).failure());
+  EXPECT_EQ(std::filesystem::file_size(data_in(data)), 2 * kept_disk_bytes);
+}
+
+TEST(keeper, a_disk_that_has_no_room_says_so) {
+  const folder data;
+  far_node node{node_id{2}, data.path()};
+  const asker a{node, 1, disk_uuid, std::uint64_t{1} << 62};
+  ASSERT_TRUE(a.failure());
+  EXPECT_NE(a.failure()->message.find("cannot size"), std::string::npos) << a.failure()->message;
+}
+
+TEST(receiver, connections_are_bounded_and_who_comes_later_is_told) {
+  const folder data;
+  const receiver::settings one_only{.data_dir = data.path(), .connections_max = 1};
+  far_node node{node_id{2}, one_only};
+  asker first{node};
+  ASSERT_FALSE(first.failure());
+  const asker second{node, 1, "00112233-4455-6677-8899-aabbccddeef0"};
+  ASSERT_TRUE(second.failure());
+  EXPECT_EQ(second.failure()->code, errc::overloaded) << second.failure()->message;
+  EXPECT_EQ(first.ask(write_at(0), "x").head.result, errc::ok);
+}
+
+TEST(receiver, who_says_half_of_something_or_nonsense_is_closed) {
+  const folder data;
+  const receiver::settings impatient{.data_dir = data.path(),
+                                     .each = {.open_within = 60s, .whole_within = 50ms}};
+  far_node node{node_id{2}, impatient};
+  for (const auto size : {header_bytes - 1, header_bytes}) {
+    const auto socket = greeted(node);
+    ASSERT_EQ(::send(socket.get(), std::string(size, 'x').data(), size, MSG_NOSIGNAL),
+              static_cast<ssize_t>(size));
+    EXPECT_TRUE(is_closed(socket)) << size;
+  }
+  EXPECT_FALSE(asker{node}.failure()) << "others are served";
+}
+
+TEST(receiver, who_opens_no_disk_is_closed) {
+  const folder data;
+  const receiver::settings impatient{.data_dir = data.path(), .each = {.open_within = 50ms}};
+  far_node node{node_id{2}, impatient};
+  EXPECT_TRUE(is_closed(greeted(node)));
+}
+
+}  // namespace
+}  // namespace blixard::disks

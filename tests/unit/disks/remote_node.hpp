@@ -1,0 +1,206 @@
+// Another node, as far as disks are concerned: a transport on loopback that hands streams over to a
+// receiver, with a data directory of its own. And the network before it, which can be cut.
+#pragma once
+
+#include <poll.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+
+#include <atomic>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <iterator>
+#include <list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "messages/check.hpp"
+#include "runtime/disks/io/receiver.hpp"
+#include "runtime/net/io/loop.hpp"
+#include "runtime/net/io/socket.hpp"
+#include "runtime/net/routing/buffer_pool.hpp"
+#include "runtime/net/transport/transport.hpp"
+
+namespace blixard::disks::test {
+
+inline constexpr cluster_id cluster{77};
+inline constexpr const char* disk_uuid = "00112233-4455-6677-8899-aabbccddeeff";
+
+/// A folder that goes with the test.
+class folder {
+ public:
+  folder() {
+    std::string name = (std::filesystem::temp_directory_path() / "blixard-disks.XXXXXX").string();
+    CHECK(::mkdtemp(name.data()) != nullptr);
+    path_ = name;
+  }
+  ~folder() { std::filesystem::remove_all(path_); }
+  folder(const folder&) = delete;
+  folder& operator=(const folder&) = delete;
+  [[nodiscard]] const std::string& path() const { return path_; }
+
+ private:
+  std::string path_;
+};
+
+/// A folder with room for so much, where the system lets us.
+class small_disk {
+ public:
+  explicit small_disk(std::size_t bytes)
+      : mounted_(::mount("none", at_.path().c_str(), "tmpfs", 0,
+                         ("size=" + std::to_string(bytes)).c_str()) == 0) {}
+  ~small_disk() {
+    if (mounted_) ::umount2(at_.path().c_str(), MNT_DETACH);
+  }
+  small_disk(const small_disk&) = delete;
+  small_disk& operator=(const small_disk&) = delete;
+  [[nodiscard]] bool is_mounted() const { return mounted_; }
+  [[nodiscard]] const std::string& path() const { return at_.path(); }
+
+ private:
+  folder at_;
+  bool mounted_;
+};
+
+inline std::string content(const std::string& path) {
+  std::ifstream in{path, std::ios::binary | std::ios::ate};
+  std::string all(in ? static_cast<std::size_t>(in.tellg()) : 0, '\0');
+  in.seekg(0);
+  in.read(all.data(), static_cast<std::streamsize>(all.size()));
+  return all;
+}
+/// Of the disk in that data directory.
+inline std::string data_in(const folder& data_dir) {
+  return folder_of(data_dir.path(), disk_uuid) + "/data";
+}
+
+class far_node final : net::transport_handler {
+ public:
+  using stream_taker = std::function<void(node_id, std::unique_ptr<net::byte_stream>)>;
+
+  /// `port` 0: any. `instead`: gets the streams.
+  far_node(node_id id, receiver::settings settings, std::uint16_t port = 0,
+           std::shared_ptr<net::tls_credentials> tls = {}, stream_taker instead = {})
+      : receiver_(std::move(settings)), instead_(std::move(instead)) {
+    net::transport_config c;
+    c.self = id;
+    c.cluster = cluster;
+    c.bind = net::address::loopback(port);
+    c.tls = std::move(tls);
+    net::transport_handler& handler = *this;
+    transport_.emplace(loop_, pool_, handler, std::move(c));
+    const auto where = transport_->listen();
+    CHECK(where.has_value());
+    address_ = *where;
+    thread_ = std::thread{[this] { loop_.run(); }};
+  }
+  far_node(node_id id, const std::string& data_dir, std::uint16_t port = 0,
+           std::shared_ptr<net::tls_credentials> tls = {})
+      : far_node(id, receiver::settings{.data_dir = data_dir}, port, std::move(tls)) {}
+  far_node(node_id id, stream_taker instead)
+      : far_node(id, receiver::settings{}, 0, {}, std::move(instead)) {}
+  ~far_node() {
+    loop_.stop();
+    thread_.join();
+    transport_.reset();
+  }
+  far_node(const far_node&) = delete;
+  far_node& operator=(const far_node&) = delete;
+
+  [[nodiscard]] std::string address() const { return address_.to_string(); }
+  [[nodiscard]] std::uint16_t port() const { return address_.port(); }
+  [[nodiscard]] receiver& copies() { return receiver_; }
+
+ private:
+  void on_frames(const net::connection_info&, std::span<const frame_ptr>) override {}
+  void on_stream(const net::connection_info& from, std::unique_ptr<net::byte_stream> s) override {
+    if (instead_) return instead_(from.node, std::move(s));
+    receiver_.serve(from.node, std::move(s));
+  }
+
+  receiver receiver_;
+  const stream_taker instead_;
+  net::loop loop_;
+  routing::buffer_pool pool_;
+  std::optional<net::transport> transport_;
+  net::address address_;
+  std::thread thread_;
+};
+
+/// Carries what is sent to its address to a port on loopback, until it is cut: then nothing gets
+/// through and nobody is told. What was connected before stays dead when it is mended.
+class cable {
+ public:
+  explicit cable(std::uint16_t to)
+      : to_(to), listener_(std::move(*net::listen_on(net::address::loopback(0)))) {
+    thread_ = std::thread{[this] { run(); }};
+  }
+  ~cable() {
+    ending_ = true;
+    thread_.join();
+  }
+  [[nodiscard]] std::string address() const {
+    return net::local_endpoint(listener_.get()).to_string();
+  }
+  void cut() { cut_ = true; }
+  void mend() { cut_ = false; }
+
+ private:
+  struct pair {
+    unique_fd a, b;
+    bool dead = false;
+  };
+  void run() {
+    std::vector<char> room(1 << 20);
+    while (!ending_) {
+      std::vector<pollfd> fds{{listener_.get(), POLLIN, 0}};
+      for (auto& p : pairs_) {
+        p.dead = p.dead || cut_;
+        fds.push_back({p.dead ? -1 : p.a.get(), POLLIN, 0});
+        fds.push_back({p.dead ? -1 : p.b.get(), POLLIN, 0});
+      }
+      (void)::poll(fds.data(), fds.size(), 20);
+      std::size_t i = 1;
+      for (auto& p : pairs_) {
+        if (fds[i++].revents != 0) pass(p.a, p.b, room);
+        if (fds[i++].revents != 0) pass(p.b, p.a, room);
+      }
+      if (fds[0].revents == 0 || cut_) continue;
+      auto came = net::accept_one(listener_.get());
+      auto on = net::start_connect(net::address::loopback(to_));
+      if (came && on) pairs_.push_back({std::move(came->fd), std::move(*on)});
+    }
+  }
+  void pass(unique_fd& from, unique_fd& to, std::vector<char>& room) {
+    const auto n = from && to ? ::recv(from.get(), room.data(), room.size(), 0) : -1;
+    if (n < 0 && errno == EAGAIN) return;
+    if (n <= 0) {
+      from.reset();
+      to.reset();
+      return;
+    }
+    for (ssize_t sent = 0; sent < n && !cut_ && !ending_;) {
+      const auto more =
+          ::send(to.get(), room.data() + sent, static_cast<std::size_t>(n - sent), MSG_NOSIGNAL);
+      if (more > 0) sent += more;
+      if (more < 0 && errno != EAGAIN) return;
+      pollfd p{to.get(), POLLOUT, 0};
+      if (more < 0) (void)::poll(&p, 1, 20);
+    }
+  }
+
+  const std::uint16_t to_;
+  unique_fd listener_;
+  std::list<pair> pairs_;
+  std::atomic<bool> cut_{false};
+  std::atomic<bool> ending_{false};
+  std::thread thread_;
+};
+
+}  // namespace blixard::disks::test

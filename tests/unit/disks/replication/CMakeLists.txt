@@ -1,0 +1,1 @@
+blixard_test(replication_test LINK blixard_replication blixard_bench_support)

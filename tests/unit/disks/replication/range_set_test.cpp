@@ -1,0 +1,62 @@
+// Sets of ranges against std::set, on disks that end anywhere in a word.
+#include "runtime/disks/replication/range_set.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <set>
+
+namespace blixard::copies {
+namespace {
+
+std::uint64_t next(std::uint64_t& state) {
+  state = state * 6364136223846793005ULL + 1442695040888963407ULL;
+  return state >> 33;
+}
+
+std::set<std::uint64_t> emptied(range_set& s, std::uint32_t at_once) {
+  std::set<std::uint64_t> all;
+  for (auto taken = s.take_first(at_once); taken.count != 0; taken = s.take_first(at_once)) {
+    EXPECT_LE(taken.count, at_once);
+    for (auto r = taken.first; r < taken.end(); ++r) EXPECT_TRUE(all.insert(r).second);
+  }
+  EXPECT_TRUE(s.empty());
+  return all;
+}
+
+TEST(range_set, holds_what_a_set_holds) {
+  std::uint64_t seed = 1;
+  for (const std::uint64_t size : {1, 63, 64, 65, 4'096, 4'097, 300'000}) {
+    range_set a(size);
+    range_set b(size);
+    std::set<std::uint64_t> in_a;
+    std::set<std::uint64_t> in_b;
+    for (int n = 0; n < 500; ++n) {
+      const auto first = next(seed) % size;
+      const stretch s{first, static_cast<std::uint32_t>(std::min(size - first, next(seed) % 70))};
+      auto& model = n % 3 == 0 ? in_b : in_a;
+      std::uint32_t lacks = 0;
+      for (auto r = s.first; r < s.end(); ++r) lacks += model.insert(r).second ? 1 : 0;
+      EXPECT_EQ((n % 3 == 0 ? b : a).lacks(s), lacks);
+      (n % 3 == 0 ? b : a).insert(s);
+    }
+    a.insert(b);
+    in_a.insert(in_b.begin(), in_b.end());
+    EXPECT_EQ(a.count(), in_a.size());
+    EXPECT_EQ(emptied(a, 16), in_a);
+    b.clear();
+    EXPECT_EQ(emptied(b, 1), std::set<std::uint64_t>{});
+  }
+}
+
+TEST(range_set, all_of_a_disk_ends_with_it) {
+  for (const std::uint64_t size : {1, 64, 65, 4'097}) {
+    range_set s(size);
+    s.insert_all();
+    EXPECT_EQ(s.count(), size);
+    EXPECT_EQ(emptied(s, 1'000).size(), size);
+  }
+}
+
+}  // namespace
+}  // namespace blixard::copies

@@ -1,0 +1,206 @@
+// A relay on node 1 with other copies, and a shell that does nothing by itself: a test says what
+// happens, and looks at what is to be done.
+#pragma once
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "runtime/disks/replication/relay.hpp"
+
+namespace blixard::copies {
+
+using kind = action::kind;
+using mode = standing::mode;
+
+inline constexpr node_id here{1};
+inline constexpr node_id there{2};
+inline constexpr node_id third{3};
+inline constexpr std::uint64_t own_opener = 77;
+
+inline stamp whole(std::uint64_t generation, std::uint64_t basis = 0) {
+  return {generation, stamp::word::whole, basis};
+}
+inline stamp mixture(std::uint64_t generation) { return {generation, stamp::word::mixture}; }
+
+class rig {
+ public:
+  /// Copies on nodes 1, 2, ... in these states, with stamps of `generation`.
+  explicit rig(std::vector<copy_state> states, bool open = false, std::uint64_t generation = 5,
+               std::uint64_t ranges = 1'000, stamp own = whole(5), std::uint64_t lag_ms = 0)
+      : relay_(std::make_unique<relay>(relay::settings{
+            .self = here, .ranges = ranges, .own = own, .opener = own_opener, .lag_ms = lag_ms})) {
+    known_.generation = generation;
+    known_.open = open;
+    for (std::uint64_t n = 1; n <= states.size(); ++n)
+      known_.copies.push_back({.node = node_id{n}, .state = states[n - 1], .stamp = generation});
+    decide();
+  }
+
+  relay* operator->() { return relay_.get(); }
+  [[nodiscard]] std::uint64_t now() const { return now_; }
+
+  /// What is to be done since the last look.
+  std::vector<action> look() {
+    std::vector<action> fresh;
+    relay_->take(fresh);
+    auto all = std::exchange(unseen_, {});
+    all.insert(all.end(), fresh.begin(), fresh.end());
+    return all;
+  }
+  /// The same, of one kind; the rest is seen later.
+  std::vector<action> look(kind what) {
+    std::vector<action> seen;
+    for (const auto& a : look()) (a.what == what ? seen : unseen_).push_back(a);
+    return seen;
+  }
+  /// Ops that were answered since the last look.
+  std::vector<std::uint32_t> answers() {
+    std::vector<std::uint32_t> ops;
+    for (const auto& a : look(kind::answer)) ops.push_back(a.op);
+    return ops;
+  }
+  [[nodiscard]] mode mode_of(node_id node) const {
+    for (const auto& s : relay_->standings())
+      if (s.node == node) return s.is;
+    ADD_FAILURE() << "no copy on node " << node.value();
+    return mode::held;
+  }
+  [[nodiscard]] std::string why(node_id node) const {
+    for (const auto& s : relay_->standings())
+      if (s.node == node) return s.why;
+    return {};
+  }
+  [[nodiscard]] bool wants(change what, node_id node = {}) const {
+    const auto& w = relay_->wanted();
+    return w && w->what == what && w->copy == node && w->generation == known_.generation;
+  }
+
+  // What happens
+
+  /// The cluster's next decision, after `change` of what it knows. The file here says so at once.
+  void decide() {
+    relay_->decide(known_, now_);
+    for (const auto& a : look()) {
+      const bool notes = a.what == kind::write_stamp && a.copy == here && a.mark.basis % 2 == 1;
+      if (notes && a.mark.basis / 2 == known_.generation)
+        relay_->finished(a.job, 0, now_);
+      else
+        unseen_.push_back(a);
+    }
+  }
+  template <class Change>
+  void decide(const Change& change) {
+    ++known_.generation;
+    change(known_);
+    decide();
+  }
+  /// The cluster was made anew: nobody knows which copy is the newest.
+  void doubt() {
+    decide([](decision& d) {
+      d.open = true;
+      d.opener = any_may_be_newest;
+      d.generation += 1'000;
+    });
+  }
+  void decide_state(node_id node, copy_state state) {
+    decide([&](decision& d) { of(d, node).state = state; });
+  }
+  static copy& of(decision& d, node_id node) {
+    return *std::ranges::find(d.copies, node, &copy::node);
+  }
+  void opens() {
+    decide([](decision& d) {
+      if (d.open)
+        for (auto& c : d.copies)
+          if (c.node != here && c.state == copy_state::in_sync) c.state = copy_state::out;
+      d.open = true;
+      d.opener = own_opener;
+    });
+  }
+  void connect(node_id node, stamp told) { relay_->connected(node, told, now_); }
+  void pass(std::uint64_t ms) {
+    now_ += ms;
+    relay_->tick(now_);
+  }
+
+  /// Ends all jobs of these kinds as they should end, until there are none; comparisons find
+  /// `differ`. Returns what was asked for.
+  std::vector<action> work(std::uint64_t differ = 0) {
+    std::vector<action> done;
+    for (std::size_t next = 0;; ++next) {
+      for (auto& a : look()) {
+        if (a.job != 0)
+          done.push_back(a);
+        else
+          rest_.push_back(a);
+      }
+      if (next == done.size()) return done;
+      relay_->finished(done[next].job, done[next].what == kind::compare ? differ : 0, now_);
+    }
+  }
+  /// Of what work() has seen beside jobs, since the last call.
+  bool saw(kind what) {
+    const bool any = std::ranges::count(rest_, what, &action::what) != 0;
+    rest_.clear();
+    return any;
+  }
+
+  /// How many ranges all jobs of a kind were about.
+  static std::uint64_t ranges_of(const std::vector<action>& all, kind what) {
+    std::uint64_t count = 0;
+    for (const auto& a : all) count += a.what == what ? a.ranges.count : 0;
+    return count;
+  }
+
+  /// The guest runs, and the copy on node 2 is out: compared, and `differ` of each 64 ranges are
+  /// others. It is wished for that it may be rewritten.
+  static rig behind(std::uint64_t differ, std::uint64_t ranges = 64) {
+    rig r({copy_state::in_sync, copy_state::out}, false, 5, ranges);
+    r.work();
+    r.opens();
+    r.look();
+    r.connect(there, whole(3));
+    r.work(differ);
+    return r;
+  }
+  /// The cluster agrees to everything, and the guest stands still when it is told to, until the
+  /// copy on node 2 is in step. Returns what was copied.
+  std::vector<stretch> catch_up() {
+    std::vector<stretch> copied;
+    for (int n = 0; n < 10 && mode_of(there) != mode::in_step; ++n) {
+      for (const auto& a : work())
+        if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
+      if (wants(change::rewrite, there)) decide_state(there, copy_state::rewritten);
+      relay_->stood_still(now_);
+    }
+    for (const auto& a : work())
+      if (a.what == kind::copy_ranges) copied.push_back(a.ranges);
+    return copied;
+  }
+
+  /// The guest runs, and the copy on node 2 (and 3) is in step.
+  static rig running(std::size_t copies = 2, std::uint64_t ranges = 1'000,
+                     std::uint64_t lag_ms = 0) {
+    rig r(std::vector<copy_state>(copies, copy_state::in_sync), false, 5, ranges, whole(5), lag_ms);
+    r.look();
+    for (std::uint64_t n = 2; n <= copies; ++n) r.connect(node_id{n}, whole(5));
+    r.work();
+    r.opens();
+    r.look();
+    return r;
+  }
+
+ private:
+  decision known_;
+  std::uint64_t now_ = 10'000;
+  std::unique_ptr<relay> relay_;
+  std::vector<action> unseen_;
+  std::vector<action> rest_;
+};
+
+}  // namespace blixard::copies

@@ -1,0 +1,28 @@
+// While all copies are in step, a guest's writes and flushes allocate nothing.
+#include "tests/bench/allocations.hpp"
+#include "tests/unit/disks/replication/rig.hpp"
+
+namespace blixard::copies {
+namespace {
+
+TEST(copies_write, allocates_nothing_while_all_are_in_step) {
+  auto r = rig::running(3, 300'000);
+  std::vector<action> actions;
+  std::uint64_t before = 0;
+  for (std::uint32_t n = 0; n < 20'000; ++n) {
+    if (n == 1'000) before = bench::allocations();
+    const auto op = n % 8;
+    if (n % 5 == 0)
+      r->flush(op, r.now());
+    else
+      r->write(op, {n * 7919ULL % 299'000, 3}, r.now());
+    r->answered(there, op, r.now());
+    r->answered(third, op, r.now());
+    r->take(actions);
+    ASSERT_EQ(actions.size(), 3U);
+  }
+  EXPECT_EQ(bench::allocations(), before);
+}
+
+}  // namespace
+}  // namespace blixard::copies

@@ -1,0 +1,168 @@
+// What a guard does with its VM when the node's lease ends, and when the next one comes.
+#include <sched.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <filesystem>
+
+#include "runtime/base/os/process.hpp"
+#include "runtime/guard/process/freezer.hpp"
+#include "runtime/guard/shared/lease.hpp"
+#include "tests/unit/guard/lone_guard.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using namespace test;
+
+constexpr std::uint64_t ms = 1'000'000;
+constexpr std::uint64_t for_long = 3'600'000 * ms;
+/// It has a child that left its session, which no signal to a group reaches.
+constexpr const char* family = "setsid sleep 1000 & echo child $!; echo up; exec sleep 1000";
+
+/// A child of this process that runs `script`.
+class running_child {
+ public:
+  explicit running_child(const char* script) : pid_(::fork()) {
+    if (pid_ != 0) return;
+    ::execl("/bin/sh", "sh", "-c", script, nullptr);
+    ::_exit(99);
+  }
+  ~running_child() {
+    for (const auto& p : descendants_of(::getpid())) ::kill(p.pid, SIGKILL);
+    ::waitpid(pid_, nullptr, 0);
+  }
+  running_child(const running_child&) = delete;
+  running_child& operator=(const running_child&) = delete;
+
+ private:
+  pid_t pid_;
+};
+
+TEST(freezer, without_a_control_group_all_that_came_out_of_the_process_stops) {
+  const running_child child{"sleep 1000 & setsid sleep 1000 & sleep 0.1; kill -STOP $!; wait"};
+  ASSERT_TRUE(eventually([] { return descendants_of(::getpid()).size() == 3; }));
+  const auto still = [] {
+    return std::ranges::count(descendants_of(::getpid()), true, &descendant::is_still);
+  };
+  ASSERT_TRUE(eventually([&] { return still() == 1; }));
+  freezer f;
+  ASSERT_TRUE(f.freeze());
+  EXPECT_EQ(still(), 3);
+  f.thaw();
+  EXPECT_TRUE(eventually([&] { return still() == 1; })) << "who was stopped before stays so";
+}
+
+TEST(freezer, a_process_that_waits_in_the_kernel_counts_as_stopped_and_stops_when_it_comes_back) {
+  const pid_t waits = ::fork();
+  if (waits == 0) {
+    // Until its child ends, as for a disk.
+    if (::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0) == 0) ::pause();
+    for (;;) ::pause();
+  }
+  EXPECT_TRUE(eventually([&] {  // a sanitizer may have a thread of its own there
+    return std::ranges::any_of(awake_threads_of(waits), &awake_thread::is_in_kernel) &&
+           children_of(waits).size() == 1;
+  }));
+  freezer f;
+  EXPECT_TRUE(f.freeze());
+  for (const pid_t child : children_of(waits)) ::kill(child, SIGKILL);
+  EXPECT_TRUE(eventually([&] { return awake_threads_of(waits).empty(); }));
+  f.thaw();
+  EXPECT_TRUE(eventually([&] { return !awake_threads_of(waits).empty(); }));
+  ::kill(waits, SIGKILL);
+  ::waitpid(waits, nullptr, 0);
+}
+
+class guard_with_lease : public ::testing::Test {
+ protected:
+  guard_with_lease() : page_(lease_page::open(lease())) {}
+
+  [[nodiscard]] std::string lease() const { return dir_ / "lease"; }
+  void extend(std::uint64_t for_ns) { page_->extend(1, boottime_ns() + for_ns); }
+  [[nodiscard]] std::string folder() const {
+    std::filesystem::create_directories(dir_ / "vm");
+    return dir_ / "vm";
+  }
+  [[nodiscard]] launch_plan plan(const std::string& script) const {
+    auto out = shell_plan(script);
+    out.lease = lease();
+    return out;
+  }
+  static std::uint64_t child_of(const std::string& folder) {
+    for (const auto& line : read_tail(folder + "/" + name_of::console, 100))
+      if (line.starts_with("child ")) return std::stoull(line.substr(6));
+    return 0;
+  }
+
+  temp_dir dir_;
+  tl::expected<lease_page, error> page_;
+};
+
+TEST_F(guard_with_lease, all_of_the_vm_stands_still_without_one_and_goes_on_with_the_next) {
+  extend(1500 * ms);
+  const auto where = folder();
+  lone_guard guard{where, plan(family)};
+  ASSERT_TRUE(guard.prints("up"));
+  const auto vm = guard.state().pid;
+  const auto child = child_of(where);
+  EXPECT_FALSE(guard.state().frozen);
+  ASSERT_TRUE(eventually([&] { return stands_still(vm) && stands_still(child); }));
+  EXPECT_TRUE(guard.state().frozen);
+  EXPECT_TRUE(guard.prints("frozen: this host is cut off from the cluster"));
+  extend(for_long);
+  ASSERT_TRUE(eventually([&] { return !stands_still(vm) && !stands_still(child); }));
+  EXPECT_TRUE(eventually([&] { return !guard.state().frozen; }));
+  guard.say("kill");
+  EXPECT_EQ(guard.end().by, ended_by::command);
+  EXPECT_FALSE(is_alive(child));
+}
+
+TEST_F(guard_with_lease, whom_a_person_has_paused_stays_so_and_a_stop_waits_for_the_lease) {
+  extend(1500 * ms);
+  lone_guard guard{folder(), plan("trap 'echo bye; exit 0' TERM; echo up; "
+                                  "while :; do sleep 0.05; done")};
+  ASSERT_TRUE(guard.prints("up"));
+  const auto vm = guard.state().pid;
+  guard.say("stop");
+  ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::paused; }));
+  ASSERT_TRUE(guard.prints("frozen: "));
+  extend(1500 * ms);
+  ASSERT_TRUE(eventually([&] { return !guard.state().frozen; }));
+  EXPECT_TRUE(stands_still(vm));
+  ASSERT_TRUE(eventually([&] { return !page_->valid_at(boottime_ns()); }));
+  guard.say("term");
+  guard.say("cont");
+  ASSERT_TRUE(eventually([&] { return guard.state().phase == guard_phase::running; }));
+  EXPECT_TRUE(stands_still(vm)) << "no word wakes it without a lease";
+  extend(for_long);
+  EXPECT_EQ(guard.end().exit_code, 0);
+  EXPECT_TRUE(guard.prints("bye"));
+}
+
+TEST_F(guard_with_lease, what_nobody_will_come_back_for_ends) {
+  const std::vector<std::pair<std::string, std::function<void(lone_guard&)>>> rows{
+      {"the-host-shuts-down", [](lone_guard& g) { g.signal(SIGTERM); }},
+      {"the-node-has-left-the-cluster", [this](lone_guard&) { page_->abandon(); }},
+      {"its-files-are-deleted", [this](lone_guard&) {
+         std::filesystem::remove((dir_ / "its-files-are-deleted") + "/" + name_of::spec);
+       }}};
+  for (const auto& [what, happens] : rows) {
+    page_ = lease_page::open(lease());
+    extend(800 * ms);
+    std::filesystem::create_directories(dir_ / what);
+    lone_guard guard{dir_ / what, plan("exec sleep 1000")};
+    ASSERT_TRUE(guard.prints("frozen: ")) << what;
+    happens(guard);
+    const auto end = guard.end();
+    EXPECT_EQ(end.by, ended_by::lease) << what;
+    EXPECT_EQ(end.signal, SIGKILL) << what;
+    EXPECT_FALSE(end.frozen) << what;
+  }
+}
+
+}  // namespace
+}  // namespace blixard::vm

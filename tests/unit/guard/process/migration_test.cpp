@@ -1,0 +1,254 @@
+// What a guard tells QEMU while its guest's memory moves, and what it never does.
+#include <elf.h>
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <sstream>
+
+#include "runtime/guard/process/guard_migration.hpp"
+#include "runtime/guard/process/memory_saver.hpp"
+#include "runtime/guard/shared/disk_replicas.hpp"
+#include "runtime/guard/shared/memory_digest.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+/// As `dump-guest-memory` writes it.
+std::string dump_of(const std::string& memory, const std::string& notes = "registers") {
+  Elf64_Ehdr header{};
+  std::copy_n(ELFMAG, SELFMAG, header.e_ident);
+  header.e_ident[EI_CLASS] = ELFCLASS64;
+  header.e_phoff = sizeof header;
+  Elf64_Phdr first{};
+  first.p_offset = sizeof header + sizeof first;
+  first.p_filesz = notes.size();
+  return std::string{reinterpret_cast<const char*>(&header), sizeof header} +
+         std::string{reinterpret_cast<const char*>(&first), sizeof first} + notes + memory;
+}
+
+std::string digest_of(std::string_view dump, std::size_t piece = 1000) {
+  memory_digest digest;
+  for (; !dump.empty(); dump.remove_prefix(std::min(piece, dump.size())))
+    digest.feed(dump.substr(0, piece));
+  return digest.text();
+}
+
+TEST(memory_digest, is_of_the_memory_alone_however_it_is_cut) {
+  const std::string memory(300 * memory_digest::page_bytes, 'm');
+  const auto digest = digest_of(dump_of(memory));
+  EXPECT_EQ(digest.size(), 16 * memory_digest::sums);
+  EXPECT_EQ(digest_of(dump_of(memory, std::string(10'000, 'n')), 65'536), digest);
+  EXPECT_EQ(digest_of(dump_of("")), "");
+  EXPECT_EQ(digest_of(memory), "") << "that is no dump";
+}
+
+TEST(memory_digest, counts_pages_that_differ_or_have_changed_places) {
+  constexpr auto page = memory_digest::page_bytes;
+  std::string memory(300 * page, 'm');
+  memory[0] = 'a';
+  const auto before = digest_of(dump_of(memory));
+  EXPECT_EQ(pages_that_differ(before, before), 0U);
+  std::swap(memory[0], memory[memory_digest::sums * page]);  // they share a sum
+  EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 1U);
+  memory.back() = memory[7 * page] = 'x';
+  EXPECT_EQ(pages_that_differ(before, digest_of(dump_of(memory))), 3U);
+  EXPECT_EQ(pages_that_differ(before, "00"), memory_digest::sums);
+}
+
+/// A guard of a VM without disks on node 1, and a QEMU that agrees to everything.
+class moving_guard : public ::testing::Test {
+ protected:
+  static constexpr std::uint64_t the_try = 7;
+
+  void start(const std::string& accelerator, std::uint64_t arrives_as = 0) {
+    launch_plan plan;
+    plan.accelerator = accelerator;
+    plan.node = 1;
+    plan.arrives_as = arrives_as;
+    memory_.emplace(qemu_, state_.memory, arrives_as != 0);
+    move_.emplace(plan, qemu_, *memory_, disks_, state_);
+    (void)commands();
+  }
+  void decide(const copies::whereabouts& vm) { move_->decide(vm, now_ms_); }
+  void order(const std::string& line, bool with_stream = false) {
+    std::vector<unique_fd> files;
+    if (with_stream) {
+      std::array<int, 2> ends{};
+      ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()), 0);
+      far_end_ = unique_fd{ends[0]};
+      files.emplace_back(ends[1]);
+    }
+    EXPECT_TRUE(move_->obey(line, files, now_ms_));
+  }
+  std::vector<std::string> leave(bool verify = false) {
+    decide({.generation = the_try, .node = node_id{1}, .to = node_id{2}, .verify = verify});
+    order("leave 7", true);
+    return commands();
+  }
+  std::vector<std::string> qemu_says(const std::string& status) {
+    say({{"event", "MIGRATION"}, {"data", {{"status", status}}}});
+    return commands();
+  }
+  /// Turns the guard's loop until QEMU hears nothing more. Questions are left out.
+  std::vector<std::string> commands() {
+    std::vector<std::string> heard;
+    for (bool more = true; more;) {
+      memory_->hear(qemu_.read());
+      (void)memory_->tick(now_ms_);
+      lives_ = move_->work(now_ms_);
+      std::string text(65'536, '\0');
+      const auto n = ::recv(qemu_.remote.get(), text.data(), text.size(), MSG_DONTWAIT);
+      more = n > 0;
+      std::istringstream lines{text.substr(0, more ? static_cast<std::size_t>(n) : 0)};
+      for (std::string line; std::getline(lines, line);) answer(nlohmann::json::parse(line), heard);
+    }
+    return heard;
+  }
+  void answer(const nlohmann::json& command, std::vector<std::string>& heard) {
+    const auto name = command.at("execute").get<std::string>();
+    if (!name.starts_with("query-")) heard.push_back(name);
+    arguments_[name] = command.value("arguments", nlohmann::json{});
+    say({{"id", command.at("id")}, {"return", {{"ram", figures_}, {"status", "postmigrate"}}}});
+  }
+  void say(const nlohmann::json& message) {
+    const auto line = message.dump() + "\n";
+    ASSERT_GT(::send(qemu_.remote.get(), line.data(), line.size(), 0), 0);
+  }
+  std::vector<std::string> after(std::uint64_t ms) {
+    now_ms_ += ms;
+    return commands();
+  }
+  [[nodiscard]] bool is_cut() const {
+    char byte = 0;
+    return ::recv(far_end_.get(), &byte, 1, MSG_DONTWAIT) == 0;
+  }
+
+  guard_monitor qemu_ = guard_monitor::open().value();
+  guard_state state_;
+  std::unique_ptr<guard_disks> disks_;
+  std::optional<memory_stream> memory_;
+  std::optional<guard_move> move_;
+  unique_fd far_end_;
+  std::uint64_t now_ms_ = 1000;
+  bool lives_ = true;
+  nlohmann::json figures_ = nlohmann::json::object();
+  std::map<std::string, nlohmann::json> arguments_;  // of the last command of each name
+};
+
+TEST_F(moving_guard, an_emulated_guest_stops_first_and_goes_on_if_its_memory_does_not_arrive) {
+  start("tcg");
+  EXPECT_THAT(leave(), ElementsAre("stop", "migrate-set-capabilities", "migrate-set-parameters",
+                                   "getfd", "migrate"));
+  EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
+              Contains(nlohmann::json{{"capability", "return-path"}, {"state", true}}));
+  EXPECT_THAT(qemu_says("failed"), ElementsAre("closefd", "cont"));
+  EXPECT_TRUE(state_.move_failure);
+  EXPECT_FALSE(state_.is_leaving);
+  EXPECT_THAT(leave(), IsEmpty()) << "a try has one stream";
+}
+
+TEST_F(moving_guard, nothing_but_the_cluster_lets_a_guest_go_on_whose_memory_has_gone) {
+  start("kvm");
+  EXPECT_EQ(leave().front(), "migrate-set-capabilities") << "it runs meanwhile";
+  qemu_.let_go(guard_monitor::cause::person);  // QEMU may be done by the time that it hears this
+  EXPECT_THAT(qemu_says("completed"), IsEmpty());
+  EXPECT_EQ(decode_wish(state_.wish).value().what, copies::change::hand_over);
+  qemu_.hold(guard_monitor::cause::lease);
+  qemu_.let_go(guard_monitor::cause::lease);
+  move_->give_up("its host shuts down", now_ms_);
+  EXPECT_THAT(after(3'600'000), IsEmpty());
+  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
+  EXPECT_THAT(commands(), ElementsAre("cont"));
+  EXPECT_EQ(state_.wish, "");
+}
+
+TEST_F(moving_guard, a_paused_guest_that_stays_is_left_in_a_state_from_which_it_can_move) {
+  start("tcg");
+  qemu_.hold(guard_monitor::cause::person);
+  (void)leave();
+  (void)qemu_says("completed");
+  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}});
+  EXPECT_THAT(commands(), ElementsAre("cont", "stop"));
+}
+
+TEST_F(moving_guard, a_guest_that_is_to_be_suspended_waits_for_the_end_of_its_move) {
+  start("tcg");
+  (void)leave();
+  memory_keeper keeper{qemu_, *memory_, state_, false};
+  keeper.save(0, now_ms_);
+  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms - 1, true);
+  EXPECT_EQ(state_.kept.is, kept_memory::step::saving);
+  (void)keeper.tick(now_ms_ + memory_keeper::disks_wait_ms, true);
+  EXPECT_EQ(state_.kept.why, "its guest has waited for the end of its move for 30 s");
+}
+
+TEST_F(moving_guard, a_busy_guest_may_stand_still_for_longer_and_is_stopped_in_the_end) {
+  start("kvm");
+  (void)leave();
+  EXPECT_THAT(arguments_["migrate-set-capabilities"]["capabilities"],
+              Contains(nlohmann::json{{"capability", "auto-converge"}, {"state", true}}));
+  EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 50);
+  figures_ = {{"transferred", 299U}, {"total", 100U}, {"dirty-sync-count", 5U}};
+  EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("migrate-set-parameters"));
+  EXPECT_EQ(arguments_["migrate-set-parameters"]["downtime-limit"], 300);
+  figures_["transferred"] = 100 * copies::sent_times_max;
+  EXPECT_THAT(after(memory_stream::look_every_ms), ElementsAre("stop"));
+}
+
+TEST_F(moving_guard, a_stream_that_takes_nothing_is_cut) {
+  start("tcg");
+  (void)leave();
+  (void)after(memory_stream::silence_ms - memory_stream::look_every_ms);
+  EXPECT_FALSE(is_cut());
+  (void)after(memory_stream::look_every_ms);
+  EXPECT_TRUE(is_cut());
+  EXPECT_THAT(qemu_says("failed"), Contains("cont"));
+  EXPECT_EQ(state_.move_said, "nothing could be sent for 10 s");
+}
+
+TEST_F(moving_guard, a_guest_whose_memory_differs_there_stays) {
+  start("tcg");
+  (void)leave(true);
+  EXPECT_THAT(qemu_says("completed"), ElementsAre("getfd", "dump-guest-memory"));
+  EXPECT_TRUE(state_.wants_digest);
+  std::string memory(2 * memory_digest::page_bytes, 'm');
+  state_.memory.digest = digest_of(dump_of(memory));
+  memory.back() = 'x';
+  order("theirs 7 " + digest_of(dump_of(memory)));
+  EXPECT_THAT(commands(), ElementsAre("cont"));
+  EXPECT_EQ(state_.move_said, "at least 1 page");
+  EXPECT_EQ(state_.wish, "");
+}
+
+TEST_F(moving_guard, a_guest_that_has_come_goes_on_by_its_own_hand_over) {
+  start("tcg", the_try);
+  order("arrive", true);
+  EXPECT_THAT(commands(), Contains("migrate-incoming"));
+  qemu_.let_go(guard_monitor::cause::person);
+  EXPECT_THAT(qemu_says("completed"), IsEmpty());
+  EXPECT_THAT(after(30), IsEmpty());
+  decide({.generation = the_try + 1, .node = node_id{1}, .to = {}, .came_with = the_try});
+  EXPECT_THAT(commands(), ElementsAre("cont"));
+  EXPECT_EQ(state_.still_ms, 30U);
+  EXPECT_FALSE(state_.is_arriving);
+}
+
+TEST_F(moving_guard, a_guest_that_has_come_ends_if_its_vm_came_in_another_way) {
+  start("tcg", the_try);
+  order("arrive", true);
+  (void)commands();
+  (void)qemu_says("completed");
+  decide({.generation = the_try + 2, .node = node_id{1}, .to = {}});
+  EXPECT_THAT(commands(), IsEmpty());
+  EXPECT_FALSE(lives_);
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,64 @@
+// Why a VM ended, and whether that was in good order.
+#include "runtime/guard/shared/exit_reason.hpp"
+
+#include <gtest/gtest.h>
+
+#include <vector>
+
+#include "messages/limits.hpp"
+
+namespace blixard::vm {
+namespace {
+
+constexpr const char* panic =
+    "[    3.8] Run /init as init process\n"
+    "[    3.9] Kernel panic - not syncing: No working init found.\n"
+    "[    3.9] CPU: 0 PID: 1 Comm: swapper/0\n"
+    "[    3.9] Rebooting in 1 seconds..\n";
+
+ending of_qemu(const char* shutdown, const char* console) {
+  return {.exit_code = 0,
+          .qemu = true,
+          .shutdown = shutdown,
+          .console = console,
+          .memory_bytes = 64 * limits::MiB};
+}
+
+TEST(ending, each_has_its_reason_and_few_are_in_good_order) {
+  struct row {
+    ending e;
+    bool good;
+    std::string text;
+  };
+  const std::vector<row> rows{
+      {{.exit_code = 0}, true, "exited with code 0"},
+      {{.exit_code = 3}, false, "exited with code 3"},
+      {{.signal = 11}, false, "killed by signal 11 (SIGSEGV)"},
+      {{.signal = 9, .memory_bytes = 64 * limits::MiB, .out_of_memory = true},
+       false,
+       "killed by the host's kernel, since it needed more than its 64 MiB of memory"},
+      {{.signal = 9, .qemu = true, .memory_bytes = 1, .out_of_memory = true},
+       false,
+       "killed by the host's kernel, which had no memory left"},
+      {{.exit_code = 0, .out_of_memory = true}, true, "exited with code 0"},
+      {of_qemu("guest-shutdown", "login: "), true, "the guest powered off"},
+      {of_qemu("guest-reset", "login: "), false, "the guest reset itself"},
+      {of_qemu("guest-reset", ""), false,
+       "the guest reset itself before it printed anything; it has 64 MiB of memory, which may be "
+       "too little"},
+      {of_qemu("guest-reset", panic), false, "the guest's kernel panicked: No working init found."},
+      {of_qemu("guest-panic", ""), false, "the guest's kernel panicked"},
+      {of_qemu("host-signal", "up"), false, "QEMU was shut down from outside (host-signal)"},
+      {of_qemu("host-qmp-quit", "up"), false, "QEMU was shut down from outside (host-qmp-quit)"},
+      // A guard without a monitor, as those of the first release: nobody knows.
+      {of_qemu("", "up"), false, "exited with code 0"},
+      {{.exit_code = 1, .qemu = true}, false, "exited with code 1"},
+  };
+  for (const auto& row : rows) {
+    EXPECT_EQ(describe(row.e), row.text);
+    EXPECT_EQ(in_good_order(row.e), row.good) << row.text;
+  }
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,384 @@
+// Claims about the files of images on one node: which stay, which go, and disks made of them.
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <future>
+#include <optional>
+#include <string>
+#include <thread>
+
+#include "messages/proto.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/images/chunk.hpp"
+#include "runtime/images/image_store.hpp"
+
+namespace blixard::images {
+namespace {
+
+namespace fs = std::filesystem;
+
+struct one_node : ::testing::Test {
+  fs::path folder = fs::temp_directory_path() / ("blixard-images." + std::to_string(::getpid()));
+  std::optional<stock> it;
+
+  void SetUp() override { fs::create_directories(folder / "images"); }
+  void TearDown() override {
+    it.reset();
+    fs::remove_all(folder);
+  }
+  void start(std::chrono::seconds forget_after, cluster_id cluster = cluster_id{7}) {
+    it.emplace(stock::settings{
+        .data_dir = folder.string(), .self = node_id{1}, .forget_after = forget_after});
+    ASSERT_TRUE(it->start(cluster));
+  }
+  /// A file of an image, by its hash.
+  std::string put(const std::string& content) const {
+    const auto path = folder / "images" / "job-1";
+    std::ofstream(path) << content;
+    const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
+    fs::rename(path, folder / "images" / hex_of(hash));
+    return hash;
+  }
+  [[nodiscard]] bool has(const std::string& hash) const {
+    return fs::exists(folder / "images" / hex_of(hash));
+  }
+  void learn(const std::string& hash, bool is_current = true) {
+    pb::Node self;
+    self.set_id(1);
+    self.set_state(pb::NODE_READY);
+    self.set_incarnation(3);
+    pb::Image image;
+    image.set_name("web");
+    image.add_files()->set_hash(hash);
+    it->learn({image}, {self}, is_current);
+  }
+};
+
+TEST_F(one_node, a_hash_is_that_of_sha256sum) {
+  EXPECT_EQ(hex_of(put("abc")), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+}
+
+TEST_F(one_node, what_no_image_names_goes_after_a_while) {
+  const auto named = put("named");
+  const auto unknown = put("of a later state of the cluster");
+  start(std::chrono::seconds{0});
+  const auto other = put("other");
+  it->tick();
+  EXPECT_TRUE(has(other)) << "nobody has said yet which images there are";
+  learn(named);
+  it->tick();
+  EXPECT_TRUE(has(named));
+  EXPECT_FALSE(has(other));
+  EXPECT_TRUE(has(unknown)) << "it was here before";
+}
+
+TEST_F(one_node, the_file_of_a_deleted_image_goes_after_a_restart_in_the_same_cluster_only) {
+  const auto deleted = put("deleted");
+  for (const std::uint64_t cluster : {8, 7}) {
+    start(std::chrono::seconds{0});
+    learn(deleted);
+    it->tick();
+    start(std::chrono::seconds{0}, cluster_id{cluster});
+    learn("another", false);
+    it->tick();
+    EXPECT_TRUE(has(deleted)) << "the node may be behind";
+    learn("another");
+    it->tick();
+    EXPECT_EQ(has(deleted), cluster != 7);
+  }
+}
+
+TEST_F(one_node, what_an_earlier_process_was_making_goes_with_the_next_start) {
+  const auto upload = jobs::begin_of_uploads() + "0000000000000007";
+  const std::vector<std::string> useless{"making-D", "job-1", "saved-1", "upload-0011-7",
+                                         "raw-1-ab"};
+  const std::vector<std::string> goes_on{upload, "fetch-ab", "disk-D", "backup-01"};
+  for (const auto* all : {&useless, &goes_on})
+    for (const auto& name : *all) std::ofstream(folder / "images" / name) << "some of it";
+  start(std::chrono::seconds{60});
+  for (const auto& name : useless) EXPECT_FALSE(fs::exists(folder / "images" / name)) << name;
+  for (const auto& name : goes_on) EXPECT_TRUE(fs::exists(folder / "images" / name)) << name;
+}
+
+/// A node whose cluster never answers: an image cannot be added.
+struct busy_node : one_node {
+  void SetUp() override {
+    one_node::SetUp();
+    it.emplace(stock::settings{.data_dir = folder.string(),
+                               .self = node_id{1},
+                               .propose = [](pb::Command, const auto&) {},
+                               .patience = std::chrono::milliseconds{300}});
+    ASSERT_TRUE(it->start(cluster_id{7}));
+    std::ofstream(folder / "disk.raw") << std::string(1 << 20, '\1');
+  }
+  pb::Answer add(const std::string& path) {
+    pb::Query q;
+    q.mutable_job_start()->set_id(5);
+    q.mutable_job_start()->mutable_image()->set_name("web");
+    q.mutable_job_start()->mutable_image()->set_path(path);
+    return it->answer(q);
+  }
+  pb::Job job() {
+    pb::Query q;
+    q.set_job_show(5);
+    return it->answer(q).job();
+  }
+  errc end_of_job(std::chrono::milliseconds between) {
+    for (int i = 0; i < 100; ++i) {
+      if (const auto now = job(); now.ended()) return static_cast<errc>(now.error());
+      std::this_thread::sleep_for(between);
+    }
+    return errc::ok;
+  }
+};
+
+TEST_F(busy_node, an_upload_cannot_be_written_to_once_its_job_has_begun) {
+  pb::Query piece;
+  piece.mutable_upload()->set_id(9);
+  piece.mutable_upload()->set_data(std::string(4096, '\1'));
+  ASSERT_EQ(it->answer(piece).job().done_bytes(), 4096U);
+  pb::Query q;
+  q.mutable_job_start()->set_id(5);
+  q.mutable_job_start()->mutable_image()->set_name("web");
+  q.mutable_job_start()->mutable_image()->set_upload(9);
+  ASSERT_EQ(it->answer(q).error(), 0U);
+  piece.mutable_upload()->set_offset(4096);
+  EXPECT_EQ(it->answer(piece).job().done_bytes(), 0U);
+}
+
+TEST_F(busy_node, ends_what_nobody_asks_for_any_more) {
+  ASSERT_EQ(add((folder / "disk.raw").string()).error(), 0U);
+  std::this_thread::sleep_for(std::chrono::milliseconds{1500});
+  EXPECT_EQ(end_of_job(std::chrono::milliseconds{10}), errc::cancelled);
+}
+
+TEST_F(busy_node, ends_what_was_given_up) {
+  ASSERT_EQ(add((folder / "disk.raw").string()).error(), 0U);
+  ASSERT_FALSE(job().ended());
+  pb::Query q;
+  q.set_job_end(5);
+  ASSERT_EQ(it->answer(q).error(), 0U);
+  EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::cancelled);
+}
+
+TEST_F(busy_node, refuses_by_its_size_what_no_disk_here_has_room_for) {
+  const auto large = folder / "large.raw";
+  std::ofstream(large) << std::string(1000, '\1');
+  fs::resize_file(large, 1ULL << 43U);  // 8 TiB of nothing: to hash them takes hours
+  ASSERT_EQ(add(large.string()).error(), 0U);
+  EXPECT_EQ(end_of_job(std::chrono::milliseconds{50}), errc::disk_full);
+  pb::Query q;
+  q.mutable_upload()->set_id(9);
+  q.mutable_upload()->set_total(1ULL << 43U);
+  EXPECT_EQ(static_cast<errc>(it->answer(q).error()), errc::disk_full) << "before it is sent";
+}
+
+/// The VM "web" is on no node, and has a used disk here.
+struct unplaced_vm : one_node {
+  pb::Vm vm;
+  std::function<void()> after_a_look = [] {};
+
+  void SetUp() override {
+    one_node::SetUp();
+    vm.mutable_spec()->set_name("web");
+    vm.mutable_spec()->set_disk_bytes(4096);
+    auto& disk = *vm.add_disks();
+    disk.set_id(std::string(16, 'd'));
+    disk.set_format("raw");
+    disk.add_copies()->set_node(1);
+    fs::create_directories(file().parent_path());
+    std::ofstream(file()) << "written";
+    const auto look_up = [this](const pb::Query&, const auto& done) {
+      pb::Answer a;
+      *a.mutable_vm() = vm;
+      after_a_look();
+      done(a);
+    };
+    it.emplace(
+        stock::settings{.data_dir = folder.string(), .self = node_id{1}, .look_up = look_up});
+    ASSERT_TRUE(it->start(cluster_id{7}));
+  }
+  [[nodiscard]] fs::path file() const {
+    return folder / "disks" / vm::files_of(vm, cluster_id{7}).own_disk / "data";
+  }
+  pb::Job backed_up() {
+    pb::Query q;
+    q.mutable_job_start()->set_id(5);
+    q.mutable_job_start()->mutable_snapshot()->set_vm("web");
+    while (!it->answer(q).job().ended()) std::this_thread::yield();
+    return it->answer(q).job();
+  }
+  void expect_refusal(errc code, const std::string& words) {
+    const auto job = backed_up();
+    EXPECT_EQ(static_cast<errc>(job.error()), code);
+    EXPECT_NE(job.message().find(words), std::string::npos) << job.message();
+    EXPECT_TRUE(fs::is_empty(folder / "images"));
+  }
+};
+
+TEST_F(unplaced_vm, is_copied_with_the_size_that_its_disk_has_by_now) {
+  const auto job = backed_up();
+  ASSERT_EQ(job.image().files_size(), 1) << job.message();
+  const auto copy = store{folder.string()}.path_of(job.image().files(0).hash());
+  EXPECT_EQ(fs::file_size(copy), 4096U);
+  std::string begin(7, ' ');
+  std::ifstream(copy).read(begin.data(), 7);
+  EXPECT_EQ(begin, "written");
+}
+
+TEST_F(unplaced_vm, that_is_started_meanwhile_leaves_no_copy) {
+  after_a_look = [this] { vm.set_generation(vm.generation() + 1); };
+  expect_refusal(errc::conflict, "was started or changed");
+}
+
+TEST_F(unplaced_vm, is_not_copied_from_an_old_copy) {
+  vm.mutable_disks(0)->mutable_copies(0)->set_state(pb::Disk::COPY_OUT);
+  expect_refusal(errc::invalid_state, "no good copy");
+}
+
+TEST_F(unplaced_vm, that_is_a_process_is_refused) {
+  vm.mutable_spec()->set_backend(pb::BACKEND_PROCESS);
+  expect_refusal(errc::invalid_state, "is a process");
+}
+
+/// Node 2 has a copy, too, and the cluster knows both to have the stamp 4.
+struct copied_vm : unplaced_vm {
+  using word = copies::stamp::word;
+  void stamp(std::uint64_t generation, word is) {
+    vm.mutable_disks(0)->add_copies()->set_node(2);
+    for (auto& copy : *vm.mutable_disks(0)->mutable_copies()) copy.set_stamp(4);
+    ASSERT_TRUE(disks::write_stamp(file().parent_path().string(), {generation, is, 0}));
+  }
+};
+
+TEST_F(copied_vm, is_not_copied_from_a_file_with_an_older_stamp) {
+  stamp(3, word::whole);
+  expect_refusal(errc::invalid_state, "is older than expected");
+}
+
+TEST_F(copied_vm, is_not_copied_from_a_mixture) {
+  stamp(4, word::mixture);
+  expect_refusal(errc::invalid_state, "only partly resynchronized");
+}
+
+TEST_F(copied_vm, that_is_stopped_on_another_node_is_copied_here) {
+  stamp(4, word::whole);
+  vm.set_node(2);
+  vm.set_desired(pb::DESIRED_STOPPED);
+  vm.set_phase(pb::PHASE_STOPPED);
+  const auto job = backed_up();
+  EXPECT_EQ(job.image().files_size(), 1) << job.message();
+}
+
+TEST_F(unplaced_vm, whose_used_disk_is_missing_is_not_taken_for_empty) {
+  fs::remove(file());
+  expect_refusal(errc::invalid_state, "is missing on this node");
+}
+
+TEST_F(one_node, the_cluster_is_told_what_is_here_and_what_is_not) {
+  const auto here = put("here");
+  start(std::chrono::seconds{60});
+  EXPECT_FALSE(it->news());
+  learn(here);
+  const auto told = it->news();
+  ASSERT_TRUE(told);
+  EXPECT_EQ(told->image_files().incarnation(), 3U);
+  ASSERT_EQ(told->image_files().here_size(), 1);
+  EXPECT_EQ(told->image_files().here(0), here);
+}
+
+TEST_F(one_node, a_disk_is_made_of_an_image_with_its_own_size) {
+  const auto hash = put("a disk");
+  start(std::chrono::seconds{60});
+  std::promise<error> made;
+  it->make_disks({{.disk = "D", .hash = hash, .format = "raw", .bytes = 4096}},
+                 [&](const vm::disks_made& news) {
+                   if (news.ended) made.set_value(news.failure);
+                 });
+  const auto failure = made.get_future().get();
+  EXPECT_EQ(failure.code, errc::ok) << failure.message;
+  const auto disk = vm::path_of_made_disk(folder.string(), "D");
+  ASSERT_EQ(fs::file_size(disk), 4096U);
+  std::string begin(6, ' ');
+  std::ifstream(disk).read(begin.data(), 6);
+  EXPECT_EQ(begin, "a disk");
+}
+
+TEST_F(one_node, a_qcow2_image_is_unpacked_once_for_all_its_disks) {
+  const auto raw = (folder / "raw").string();
+  std::ofstream(raw) << std::string(70'000, 'x');
+  const auto packed = folder / "images" / "job-1";
+  const auto command = "qemu-img convert -c -O qcow2 " + raw + " " + packed.string();
+  if (std::system(command.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
+  const auto hash = hash_file(packed.string(), [](std::uint64_t) { return true; }).value();
+  const auto image = folder / "images" / hex_of(hash);
+  fs::rename(packed, image);
+  start(std::chrono::seconds{60});
+  for (const std::string id : {"first", "second"}) {
+    std::promise<error> made;
+    it->make_disks({{.disk = id, .hash = hash, .format = "qcow2", .bytes = 1 << 20}},
+                   [&](const vm::disks_made& news) {
+                     if (news.ended) made.set_value(news.failure);
+                   });
+    const auto failure = made.get_future().get();
+    ASSERT_EQ(failure.code, errc::ok) << failure.message;
+    std::string begin(70'000, ' ');
+    std::ifstream(vm::path_of_made_disk(folder.string(), id)).read(begin.data(), 70'000);
+    EXPECT_EQ(begin, std::string(70'000, 'x'));
+    std::ofstream(image) << "what the second one does not need";
+  }
+}
+
+TEST_F(one_node, a_piece_is_read_with_where_its_data_begin) {
+  const auto path = folder / "images" / "job-1";
+  std::ofstream(path).seekp(1 << 20) << "data behind a hole";
+  const auto hash = hash_file(path.string(), [](std::uint64_t) { return true; }).value();
+  fs::rename(path, folder / "images" / hex_of(hash));
+  start(std::chrono::seconds{60});
+  pb::FileRead wanted;
+  wanted.set_hash(hash);
+  wanted.set_offset((1 << 20) + 5);
+  wanted.set_bytes(6);
+  const auto answer = it->read(wanted, buffer::make(piece_head_max + 6));
+  pb::Answer whole;
+  ASSERT_TRUE(parse(whole, answer)) << "it is an ordinary one";
+  EXPECT_EQ(whole.node(), 1U);
+  EXPECT_EQ(whole.piece().data(), "behind");
+  const auto seen = piece_in(answer.bytes());
+  ASSERT_TRUE(seen);
+  EXPECT_EQ(seen->data, "behind");
+  EXPECT_EQ(seen->offset, wanted.offset());
+  EXPECT_EQ(seen->total, (1U << 20) + 18);
+  wanted.set_offset(0);
+  EXPECT_GE(piece_in(it->read(wanted, buffer::make(200)).bytes())->offset, 6U) << "a hole";
+  wanted.set_hash(std::string(32, 'x'));
+  EXPECT_FALSE(piece_in(it->read(wanted, buffer::make(200)).bytes())) << "that is an error";
+}
+
+TEST_F(one_node, whoever_reads_one_file_of_a_backup_still_needs_the_next) {
+  const auto next = folder / "images" / "backup-02";
+  const auto long_ago = fs::file_time_type::clock::now() - std::chrono::minutes{9};
+  for (const auto& file : {folder / "images" / "backup-01", next}) {
+    std::ofstream(file) << "a disk";
+    fs::last_write_time(file, long_ago);
+  }
+  start(std::chrono::seconds{60});
+  pb::FileRead wanted;
+  wanted.set_hash("\x01");
+  wanted.set_bytes(3);
+  ASSERT_TRUE(piece_in(it->read(wanted, buffer::make(200)).bytes()));
+  EXPECT_EQ(fs::last_write_time(next), long_ago) << "to read changes nothing";
+  it->was_read(wanted);
+  EXPECT_GT(fs::last_write_time(next), long_ago + std::chrono::minutes{8});
+  wanted.set_offset(6);
+  it->was_read(wanted);
+  EXPECT_FALSE(fs::exists(folder / "images" / "backup-01")) << "they have all of it";
+  EXPECT_TRUE(fs::exists(next));
+}
+
+}  // namespace
+}  // namespace blixard::images

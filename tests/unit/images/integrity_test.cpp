@@ -1,0 +1,49 @@
+// Claims about qcow2 images that were cut off. Made by qemu-img.
+#include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+
+#include "runtime/images/detect_format.hpp"
+
+namespace blixard::images {
+namespace {
+
+namespace fs = std::filesystem;
+
+struct qcow2_image : ::testing::TestWithParam<const char*> {
+  fs::path folder = fs::temp_directory_path() / ("blixard-whole." + std::to_string(::getpid()));
+  fs::path image = folder / "image";
+
+  void SetUp() override {
+    fs::create_directories(folder);
+    const auto raw = (folder / "raw").string();
+    const auto made =
+        "dd if=/dev/urandom of=" + raw + " bs=1M count=5 status=none && truncate -s 40M " + raw +
+        " && qemu-img convert -f raw -O qcow2 " + GetParam() + " " + raw + " " + image.string();
+    if (std::system(made.c_str()) != 0) GTEST_SKIP() << "there is no qemu-img";  // NOLINT
+  }
+  void TearDown() override { fs::remove_all(folder); }
+  [[nodiscard]] bool is_whole() const {
+    const auto facts = examine(image.string(), "it");
+    EXPECT_TRUE(facts);
+    return facts && check_whole(image.string(), *facts, "it", [] { return true; }).has_value();
+  }
+};
+
+TEST_P(qcow2_image, is_whole_or_names_what_is_behind_its_end) {
+  ASSERT_TRUE(is_whole());
+  for (const auto part : {0.97, 0.6, 0.1}) {
+    fs::resize_file(image,
+                    static_cast<std::uintmax_t>(static_cast<double>(fs::file_size(image)) * part));
+    EXPECT_FALSE(is_whole()) << "cut to " << fs::file_size(image);
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(made, qcow2_image,
+                         ::testing::Values("", "-c", "-o compat=0.10", "-o cluster_size=4k",
+                                           "-o extended_l2=on,cluster_size=128k"));
+
+}  // namespace
+}  // namespace blixard::images

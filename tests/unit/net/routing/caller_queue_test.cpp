@@ -1,0 +1,57 @@
+#include "runtime/net/routing/caller_queue.hpp"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+namespace blixard::routing {
+namespace {
+
+using turns = asker_turns<char, int>;
+
+/// What comes out when those in `with_room` take answers and there is time for `most`.
+std::vector<int> served(turns& t, const std::string& with_room, std::size_t most = 100) {
+  std::vector<int> out;
+  t.serve([&](char who) { return with_room.find(who) != std::string::npos; },
+          [&](int request) {
+            out.push_back(request);
+            return out.size() < most;
+          });
+  return out;
+}
+
+turns filled() {
+  turns t;
+  for (int i = 1; i <= 3; ++i) t.add('a', i);
+  for (int i = 4; i <= 5; ++i) t.add('b', i);
+  t.add('c', 6);
+  return t;
+}
+
+TEST(asker_turns, who_has_no_room_keeps_its_requests_and_nobody_waits_for_it) {
+  auto t = filled();
+  EXPECT_EQ(served(t, "bc"), (std::vector<int>{4, 5, 6}));
+  EXPECT_EQ(t.size(), 3u);
+  EXPECT_FALSE(t.has('b'));
+  EXPECT_EQ(served(t, "a"), (std::vector<int>{1, 2, 3}));
+  EXPECT_TRUE(t.empty());
+}
+
+TEST(asker_turns, where_time_is_short_everybody_has_a_turn_before_anybody_has_two) {
+  auto t = filled();
+  std::vector<int> out;
+  while (!t.empty()) out.push_back(served(t, "abc", 1).at(0));
+  EXPECT_EQ(out, (std::vector<int>{1, 4, 6, 2, 5, 3}));
+}
+
+TEST(asker_turns, what_is_dropped_is_not_served) {
+  auto t = filled();
+  t.drop_if([](int request) { return request % 2 == 0; });
+  EXPECT_EQ(t.size(), 3u);
+  EXPECT_FALSE(t.has('c'));
+  EXPECT_EQ(served(t, "abc"), (std::vector<int>{1, 3, 5}));
+}
+
+}  // namespace
+}  // namespace blixard::routing

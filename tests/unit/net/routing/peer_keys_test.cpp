@@ -1,0 +1,246 @@
+// Which peers count: the rules one by one, and a small cluster with faults from seeds.
+#include "runtime/net/routing/peer_keys.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <random>
+
+namespace blixard::routing {
+namespace {
+
+constexpr auto stranger = peer_standing::stranger;
+constexpr auto removed = peer_standing::removed;
+constexpr auto member = peer_standing::member;
+constexpr node_id n1{1}, n2{2}, n3{3}, n4{4};
+constexpr cluster_id ours{7};
+
+/// Nodes 1 and 2, and 3, which was removed, at index 100.
+peer_keys with_authority() {
+  peer_keys k;
+  k.hear_all(log_index{100}, {{n1, {"a"}}, {n2, {"b"}}, {n3, {"c", true}}});
+  return k;
+}
+
+peer_keys with_own_certificates() {
+  peer_keys k;
+  k.hear_all(log_index{100}, {{n1, {}}, {n2, {}}, {n3, {"", true}}});
+  return k;
+}
+
+TEST(peer_keys, a_peer_counts_with_the_noted_key_alone) {
+  const auto k = with_authority();
+  EXPECT_EQ(k.standing_of(n2, "b"), member);
+  EXPECT_EQ(k.standing_of(n2, "c"), stranger);
+  EXPECT_EQ(k.standing_of(n4, "c"), stranger);
+  EXPECT_EQ(k.standing_of(n3, "c"), removed);
+  EXPECT_EQ(k.standing_of(n3, "x"), stranger);
+}
+
+TEST(peer_keys, where_no_key_is_noted_only_a_removal_counts) {
+  const auto k = with_own_certificates();
+  EXPECT_EQ(k.standing_of(n2, "x"), member);
+  EXPECT_EQ(k.standing_of(n4, "x"), member);
+  EXPECT_EQ(k.standing_of(n3, "x"), removed);
+}
+
+TEST(peer_keys, a_newer_answer_replaces_a_key_and_an_older_one_does_not_bring_it_back) {
+  auto k = with_authority();
+  EXPECT_EQ(k.hear(n2, {"new", false, log_index{200}}).replaced, std::vector{n2});
+  EXPECT_FALSE(k.hear(n2, {"b", false, log_index{150}}).any);
+  EXPECT_EQ(k.standing_of(n2, "new"), member);
+  EXPECT_EQ(k.standing_of(n2, "b"), stranger);
+}
+
+TEST(peer_keys, an_old_log_that_is_replayed_changes_nothing_that_is_newer) {
+  auto k = with_authority();
+  k.hear(n2, {"third", false, log_index{200}});
+  EXPECT_FALSE(k.hear_all(log_index{50}, {{n3, {"c"}}, {n4, {"d"}}}).any);
+  EXPECT_FALSE(k.hear_all(log_index{150}, {{n2, {"second"}}}).any);
+  EXPECT_EQ(k.standing_of(n2, "third"), member);
+  EXPECT_EQ(k.standing_of(n3, "c"), removed);
+  EXPECT_EQ(k.standing_of(n4, "d"), stranger);
+  EXPECT_TRUE(k.hear_all(log_index{250}, {{n2, {"fourth"}}}).any);
+  EXPECT_EQ(k.standing_of(n2, "third"), stranger);
+}
+
+TEST(peer_keys, a_removed_node_is_followed_while_it_leads) {
+  const auto k = with_authority();
+  EXPECT_TRUE(k.follows(n3, n3));
+  EXPECT_FALSE(k.follows(n3, n1));
+  EXPECT_FALSE(k.follows(n3, {}));
+}
+
+TEST(peer_keys, without_keys_a_node_that_has_long_had_no_leader_follows_a_removed_one) {
+  for (const bool has_keys : {false, true}) {
+    auto k = has_keys ? with_authority() : with_own_certificates();
+    k.leader_is({}, 5);
+    k.leader_is({}, 4 + peer_keys::usual_patience_ns);
+    EXPECT_FALSE(k.follows(n3, {}));
+    k.leader_is({}, 5 + peer_keys::usual_patience_ns);
+    EXPECT_EQ(k.follows(n3, {}), !has_keys);
+    k.leader_is(n1, 6 + peer_keys::usual_patience_ns);
+    EXPECT_FALSE(k.follows(n3, n1));
+  }
+}
+
+TEST(peer_keys, questions_are_bounded_and_go_to_each_member_in_turn) {
+  auto k = with_authority();
+  const std::vector members{n1, n2, n4};
+  std::set<node_id> asked;
+  for (std::uint64_t now = 0; now < 2 * peer_keys::round_ns; now += peer_keys::round_ns) {
+    for (std::uint64_t id = 10'000; id > 4; --id) k.doubt(node_id{id});
+    EXPECT_TRUE(k.ask({}, now).empty());
+    ASSERT_TRUE(k.is_time_to_ask(now));
+    const auto questions = k.ask(members, now);
+    ASSERT_EQ(questions.size(), peer_keys::doubts_max * peer_keys::asked_at_once);
+    EXPECT_EQ(questions.front().about, node_id{5});
+    for (const auto& q : questions) asked.insert(q.to);
+    k.doubt(n4);
+    EXPECT_FALSE(k.is_time_to_ask(now + peer_keys::round_ns - 1));
+    (void)k.ask(members, now);
+  }
+  EXPECT_EQ(asked.size(), members.size());
+}
+
+TEST(peer_keys, the_file_is_read_whole_or_not_at_all) {
+  const auto text = with_authority().encode(ours);
+  const auto read = peer_keys::decode(text, ours);
+  ASSERT_TRUE(read);
+  EXPECT_EQ(read->encode(ours), text);
+  EXPECT_EQ(read->standing_of(n4, "x"), stranger);
+  EXPECT_FALSE(peer_keys::decode(text, cluster_id{8}));
+  for (std::size_t cut = 0; cut < text.size(); ++cut)
+    EXPECT_FALSE(peer_keys::decode(text.substr(0, cut), ours)) << cut;
+}
+
+// ---------------------------------------------------------------- from seeds
+
+/// Members go off and on, get new disks, join and are removed. Nobody follows a leader that does
+/// not count, and each restart replays the log from anywhere.
+class small_cluster {
+ public:
+  explicit small_cluster(std::uint64_t seed) : dice_(seed) {
+    log_.resize(1);
+    for (int i = 0; i < 3; ++i) admit(node_id{++last_id_}, false);
+  }
+
+  void strike() {
+    const auto id = anybody();
+    auto& h = hosts_.at(id);
+    const auto how = dice_() % 12;
+    if (how == 0) admit(node_id{++last_id_}, dice_() % 3 == 0);
+    if (how == 1) admit(node_id{1 + dice_() % last_id_}, false);  // a new disk, or it comes back
+    if (how == 2 && hosts_.size() > 2 && id != leader_) remove(id);
+    if (how == 3 && id != leader_) h.is_on = false;
+    if (how == 4) start(h);
+    if (how == 5 && h.is_on && !h.witness && h.applied == last()) leader_ = id;
+  }
+
+  void work() {
+    now_ += peer_keys::round_ns;
+    for (auto& [id, h] : hosts_) {
+      if (!h.is_on) continue;
+      for (const auto& [as, key] : ever_) knock(h, as, key);
+      knock(h, anybody(), "forged");
+      ask(id, h);
+      if (h.witness || (id != leader_ && !counts(h, leader_))) continue;
+      h.applied = std::min(last(), h.applied + dice_() % 4);
+      h.newest = std::max(h.newest, h.applied);
+      keep(h, h.keys.hear_all(log_index{h.applied}, log_[h.applied]));
+    }
+  }
+
+  /// Whoever still knows one member that follows the leader comes to follow it, too.
+  void heal() {
+    for (auto& [id, h] : hosts_) start(h);
+    for (std::size_t i = 0; i < 20 + log_.size(); ++i) work();
+    for (const auto& [id, h] : hosts_)
+      for (const auto& [other, its] : hosts_) {
+        const bool can_help = counts(h, other) && counts(its, id) && counts(its, leader_);
+        ASSERT_TRUE(!can_help || counts(h, leader_)) << "node " << id.value() << " is stuck";
+      }
+  }
+
+ private:
+  struct host {
+    peer_keys keys;
+    std::string file;
+    std::uint64_t applied = 0;
+    std::uint64_t newest = 0;  // state that it has ever known
+    bool witness = false;
+    bool is_on = true;
+  };
+
+  [[nodiscard]] std::uint64_t last() const { return log_.size() - 1; }
+  node_id anybody() {
+    return std::next(hosts_.begin(), static_cast<long>(dice_() % hosts_.size()))->first;
+  }
+  [[nodiscard]] bool counts(const host& at, node_id id) const {
+    return at.keys.standing_of(id, log_.back().at(id).key) == member;
+  }
+  static void keep(host& h, const peer_keys::news& changed) {
+    if (changed.any) h.file = h.keys.encode(ours);
+  }
+  void start(host& h) {
+    h.is_on = true;
+    h.keys = peer_keys::decode(h.file, ours).value_or(peer_keys{});
+    h.applied = dice_() % (h.applied + 1);
+  }
+  void admit(node_id id, bool witness) {
+    if (id == leader_ && hosts_.contains(id)) return;
+    auto next = log_.back();
+    next[id] = {"key " + std::to_string(log_.size())};
+    ever_.emplace_back(id, next[id].key);
+    log_.push_back(next);
+    std::erase_if(next, [](const auto& each) { return each.second.removed; });
+    auto& h = hosts_[id] = {.keys = peer_keys{}, .file = {}, .newest = last(), .witness = witness};
+    keep(h, h.keys.hear_all(log_index{last()}, next));
+  }
+  void remove(node_id id) {
+    log_.push_back(log_.back());
+    log_.back().at(id).removed = true;
+    hosts_.erase(id);
+  }
+
+  /// A key counts only where it was a member's in a state that is no older than the node's own.
+  void knock(host& at, node_id as, const std::string& key) {
+    if (at.keys.standing_of(as, key) != member) return at.keys.doubt(as);
+    const auto has_it = [&](const peer_keys::notes& all) {
+      return all.contains(as) && all.at(as).key == key && !all.at(as).removed;
+    };
+    ASSERT_TRUE(std::any_of(log_.begin() + static_cast<long>(at.newest), log_.end(), has_it))
+        << key << " counts for node " << as.value();
+  }
+  void ask(node_id id, host& h) {
+    std::vector<node_id> connected;
+    for (const auto& [other, its] : hosts_)
+      if (other != id && its.is_on && counts(h, other) && counts(its, id))
+        connected.push_back(other);
+    for (const auto& [to, about] : h.keys.ask(connected, now_))
+      if (const auto* known = hosts_.at(to).keys.find(about)) keep(h, h.keys.hear(about, *known));
+  }
+
+  std::mt19937_64 dice_;
+  std::vector<peer_keys::notes> log_;  // the state at each index
+  std::map<node_id, host> hosts_;      // the members
+  std::vector<std::pair<node_id, std::string>> ever_;
+  node_id leader_{1};
+  std::uint64_t last_id_ = 0;
+  std::uint64_t now_ = 0;
+};
+
+TEST(peer_keys, no_former_key_comes_back_and_nobody_is_stuck_who_knows_a_member) {
+  for (std::uint64_t seed = 1; seed <= 200 && !HasFailure(); ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    small_cluster c{seed};
+    for (int i = 0; i < 60; ++i) {
+      c.strike();
+      c.work();
+    }
+    c.heal();
+  }
+}
+
+}  // namespace
+}  // namespace blixard::routing

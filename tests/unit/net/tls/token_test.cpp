@@ -1,0 +1,111 @@
+// Words: what is in them comes out again, however they were pasted; nothing damaged is taken.
+#include "runtime/net/tls/token.hpp"
+
+#include <gtest/gtest.h>
+
+#include <cctype>
+
+#include "runtime/base/text/hex.hpp"
+#include "runtime/net/transport/handshake.hpp"
+
+namespace blixard::net {
+namespace {
+
+word word_with(std::vector<endpoint> addresses) {
+  return {word::kind::invitation, "0123456789abcdef", "fedcba9876543210", std::move(addresses)};
+}
+
+const std::vector<endpoint> four_addresses{
+    {"10.0.0.1", 7001}, {"fd00::2", 65535}, {"::1", 1}, {"255.255.255.255", 256}};
+
+TEST(word, has_its_kind_its_parts_and_up_to_four_addresses) {
+  for (std::ptrdiff_t n = 0; n <= 4; ++n) {
+    auto made = word_with({four_addresses.begin(), four_addresses.begin() + n});
+    if (n % 2 == 0) made.is = word::kind::token;
+    const auto read = word::parse(made.text());
+    ASSERT_TRUE(read) << read.error().message;
+    EXPECT_EQ(read->is, made.is);
+    EXPECT_EQ(read->authority, made.authority);
+    EXPECT_EQ(read->secret, made.secret);
+    EXPECT_EQ(read->addresses, made.addresses);
+  }
+}
+
+TEST(word, is_the_same_text_in_every_version) {
+  EXPECT_EQ(word_with({{"10.0.0.1", 7001}}).text(),
+            "blx1aeidamjsgm2dknrxha4wcytdmrswmztfmrrweyjzha3tmnjugmzdcmakaaaacg2zudbgqwq");
+}
+
+TEST(word, leaves_out_names_and_a_fifth_address) {
+  auto addresses = four_addresses;
+  addresses.insert(addresses.begin(), {"host.example", 7001});
+  addresses.push_back({"10.0.0.5", 7001});
+  EXPECT_EQ(word::parse(word_with(addresses).text()).value().addresses, four_addresses);
+  EXPECT_EQ(word::parse(word_with({{"localhost", 7}}).text()).value().addresses.at(0).host,
+            "127.0.0.1");
+}
+
+TEST(word, is_read_with_blanks_quotes_capitals_and_line_ends) {
+  const auto text = word_with(four_addresses).text();
+  auto capitals = text;
+  for (auto& c : capitals) c = static_cast<char>(std::toupper(c));
+  for (const auto& pasted :
+       {capitals, " \t" + text + "\r\n", "'" + text + "'", "\"" + text + "\"", "`" + text + "`",
+        "\u201c" + text + "\u201d\u00a0", text.substr(0, 70) + "\n  " + text.substr(70)})
+    EXPECT_EQ(word::parse(pasted).value().text(), text);
+}
+
+TEST(word, that_is_cut_anywhere_says_so) {
+  const auto text = word_with(four_addresses).text();
+  for (std::size_t n = 1; n < text.size(); ++n) {
+    const auto read = word::parse(text.substr(0, n));
+    ASSERT_FALSE(read) << n;
+    EXPECT_EQ(read.error().message,
+              "the word is cut: it ends after " + std::to_string(n) + " characters");
+    EXPECT_FALSE(word::parse(text.substr(n))) << n;
+  }
+  EXPECT_EQ(word::parse("").error().message, "this is not a word: a word begins with blx1");
+  EXPECT_EQ(word::parse(text + "a").error().message, "the word has more characters than it should");
+}
+
+TEST(word, with_any_one_wrong_character_is_refused_and_not_repeated) {
+  const auto text = word_with({{"10.0.0.1", 7001}, {"::1", 7002}}).text();
+  for (std::size_t at = 0; at < text.size(); ++at)
+    for (int byte = 0; byte < 256; ++byte) {
+      if (std::tolower(byte) == text[at]) continue;
+      auto wrong = text;
+      wrong[at] = static_cast<char>(byte);
+      const auto read = word::parse(wrong);
+      ASSERT_FALSE(read) << at << " " << byte;
+      ASSERT_EQ(read.error().code, errc::invalid_argument);
+      ASSERT_EQ(read.error().message.find(wrong.substr(40, 8)), std::string::npos);
+    }
+}
+
+TEST(word, of_a_kind_that_is_not_known_asks_for_an_update) {
+  auto later = word_with({});
+  later.is = static_cast<word::kind>(3);
+  EXPECT_EQ(word::parse(later.text()).error().hint, "update Blixard on this host");
+}
+
+TEST(word, secrets_differ_and_their_hash_is_sha256) {
+  EXPECT_EQ(draw_secret().size(), word::part_bytes);
+  EXPECT_NE(draw_secret(), draw_secret());
+  EXPECT_EQ(hex_of(hash_of_secret("abc")),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+}
+
+TEST(word, its_secret_counts_in_the_hello_of_a_client_only) {
+  hello h;
+  EXPECT_FALSE(has_token(h));
+  h.token = draw_secret();
+  EXPECT_TRUE(has_token(decode_hello(encode_hello(h)->body().bytes()).value()));
+  h.role = peer_role::peer;
+  EXPECT_FALSE(has_token(h));
+  h.role = peer_role::client;
+  h.token.pop_back();
+  EXPECT_FALSE(has_token(h));
+}
+
+}  // namespace
+}  // namespace blixard::net

@@ -1,0 +1,105 @@
+// Firewalls of others, as nft lists their tables: which cut VMs off, and what mends it.
+#include "runtime/network/host/firewalls.hpp"
+
+#include <gmock/gmock.h>
+
+namespace blixard::network {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+/// Chains of a table, with the rest of each in one line.
+std::string firewall_table(const std::string& name, const std::vector<std::string>& chains) {
+  std::string out = "table " + name + " {\n";
+  for (const auto& chain : chains) {
+    out += "\tchain " + chain.substr(0, chain.find(' ')) + " {\n\t\t";
+    for (const char c : chain.substr(chain.find(' ') + 1))
+      out += c == '|' ? "\n\t\t" : std::string{c};
+    out += "\n\t}\n\n";
+  }
+  return out + "}\n";
+}
+
+std::vector<std::string> said_of(const std::string& text) {
+  const auto w = wall_in(text);
+  return w ? complaints_about(*w, {}) : std::vector<std::string>{};
+}
+
+const std::string input = "INPUT type filter hook input priority filter; policy ";
+const std::string forward = "FORWARD type filter hook forward priority filter; policy ";
+
+TEST(firewalls, one_that_ends_in_a_reject_drops_as_one_by_policy) {
+  const std::string zones =
+      "accept;|ct state { established, related } accept|iifname \"lo\" accept|jump ZONES|";
+  const auto reject = "reject with icmpx admin-prohibited";
+  const auto like_firewalld = [&](const std::string& in_zone) {
+    return firewall_table("inet firewalld", {input + zones + reject, forward + zones + reject,
+                                             "ZONES " + in_zone + "goto public", "public accept"});
+  };
+  EXPECT_THAT(said_of(like_firewalld("")), IsEmpty()) << "its zone lets all in";
+  auto shut = like_firewalld("");
+  shut.replace(shut.find("\t\taccept"), 8, "\t\tjump none");
+  EXPECT_THAT(said_of(shut),
+              ElementsAre(AllOf(HasSubstr("(firewalld)"), HasSubstr("no DNS answers"),
+                                HasSubstr("--add-interface=bx+"), HasSubstr("--add-port=4789/udp")),
+                          AllOf(HasSubstr("drops forwarded packets"), HasSubstr("bx+"))));
+  auto open = like_firewalld("iifname \"bx*\" goto trusted|udp dport 4789 accept|");
+  open.replace(open.find("\t\taccept"), 8, "\t\tjump none");
+  EXPECT_THAT(said_of(open), IsEmpty());
+}
+
+TEST(firewalls, ufw_is_opened_by_its_own_commands) {
+  const std::string head = "# Warning: table ip filter is managed by iptables-nft, do not touch!\n";
+  const auto of = [&](const std::string& user) {
+    return head + firewall_table(
+                      "ip filter",
+                      {input + "drop;|counter packets 7 bytes 9 jump ufw-user-input",
+                       forward + "drop;|counter packets 0 bytes 0 jump ufw-user-forward",
+                       "ufw-user-input udp sport 67 udp dport 68 counter packets 0 bytes 0 accept" +
+                           user});
+  };
+  EXPECT_THAT(said_of(of("")), ElementsAre(AllOf(HasSubstr("`ufw allow in on bxt+`"),
+                                                 HasSubstr("`ufw allow 4789/udp`")),
+                                           HasSubstr("`ufw route allow in on bx+`")));
+  EXPECT_THAT(said_of(of("|iifname \"bxt*\" counter packets 0 bytes 0 accept|udp dport 4789 accept|"
+                         "oifname \"bx*\" accept")),
+              IsEmpty());
+}
+
+TEST(firewalls, one_that_sees_what_stays_on_a_bridge_is_opened_for_it) {
+  const auto of = [](const std::string& rules) {
+    const std::vector chains{forward + "drop;|oifname \"bx*\" accept" + rules};
+    return firewall_table("ip filter", chains);
+  };
+  const auto said = [&](const std::string& rules) {
+    return complaints_about(wall_in(of(rules)).value(), {}, {"br0"});
+  };
+  EXPECT_THAT(said(""), ElementsAre(HasSubstr("`nft insert rule ip filter FORWARD iifname \"br0\" "
+                                              "oifname \"br0\" accept`")));
+  EXPECT_THAT(said("|iifname \"br0\" oifname \"br0\" counter packets 0 bytes 0 accept"), IsEmpty());
+  EXPECT_THAT(said_of(of("")), IsEmpty()) << "without br_netfilter it sees none of that";
+}
+
+TEST(firewalls, what_only_counts_logs_or_is_about_others_is_no_end) {
+  const auto fate_of = [&](const std::string& rules) {
+    return wall_in(firewall_table("ip mine", {forward + "accept;|" + rules,
+                                              "logged log prefix \"a drop \" "
+                                              "level info|counter packets 1 bytes 2 drop",
+                                              "here fib daddr type local return|drop"}))
+        .has_value();
+  };
+  EXPECT_FALSE(fate_of("ip saddr 10.0.0.1 drop|counter packets 0 bytes 0"));
+  EXPECT_FALSE(fate_of("accept|drop"));
+  EXPECT_FALSE(fate_of("jump here"));
+  EXPECT_TRUE(fate_of("tcp dport 22 accept|counter packets 0 bytes 0 jump logged"));
+  EXPECT_TRUE(fate_of("log prefix \"end: \" drop"));
+  EXPECT_FALSE(wall_in("Error: No such file or directory\n"));
+  EXPECT_FALSE(wall_in(""));
+  EXPECT_FALSE(wall_in(firewall_table("ip loop", {forward + "accept;|jump a", "a jump a"})));
+}
+
+}  // namespace
+}  // namespace blixard::network

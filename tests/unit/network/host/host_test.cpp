@@ -1,0 +1,580 @@
+// A host's part of the network, made for real in a network namespace that the test has for itself.
+// The guest is the test, at the other end of a VM's tap.
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <cstring>
+
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/network/host/conflicts.hpp"
+#include "runtime/network/host/firewalls.hpp"
+#include "runtime/network/host/host_network.hpp"
+#include "runtime/network/host/kernel_state.hpp"
+#include "runtime/network/plan/tools.hpp"
+#include "runtime/state/tables/machine.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::network {
+namespace {
+
+using state::testing::fixture;
+using ::testing::HasSubstr;
+using ::testing::Not;
+using steady = std::chrono::steady_clock;
+
+std::string big_endian(std::uint32_t n, unsigned bytes) {
+  std::string out;
+  for (unsigned shift = bytes * 8; shift != 0; shift -= 8)
+    out.push_back(static_cast<char>(n >> (shift - 8)));
+  return out;
+}
+
+std::string ip_checksum(const std::string& head) {
+  std::uint32_t sum = 0;
+  for (std::size_t i = 0; i < head.size(); i += 2)
+    sum += static_cast<std::uint32_t>(static_cast<std::uint8_t>(head[i]) << 8U |
+                                      static_cast<std::uint8_t>(head[i + 1]));
+  while (sum > 0xFFFF) sum = (sum & 0xFFFF) + (sum >> 16U);
+  return big_endian(~sum, 2);
+}
+
+class made_host : public ::testing::Test {
+ protected:
+  fixture f;
+  std::string complaints;
+  std::unique_ptr<host_network> kept;
+
+  void SetUp() override {
+    if (::geteuid() != 0 || ::unshare(CLONE_NEWNET) != 0)
+      GTEST_SKIP() << "needs root, for a network namespace";
+    tool("ip link set lo up");
+    auto taken = carrier::take();
+    if (!taken) GTEST_SKIP() << taken.error().message;
+    auto n = fixture::node_of(1);
+    n.set_level(1);
+    state::set_reach(n, {pb::Node::REACH_ALL, true});
+    f.register_node(n);
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(1);
+    c.mutable_cluster_level()->set_cluster_id(0xc253d65d45000001U);
+    f.run(c);
+    // Longer than any test: what is mended is mended because the kernel has told of it.
+    begin(std::move(*taken), std::chrono::hours{1});
+  }
+  void begin(carrier by, std::chrono::milliseconds look_every) {
+    kept = std::make_unique<host_network>(
+        std::move(by), host{.self = node_id{1}},
+        [this](const std::string& level, const std::string& line) {
+          if (level != "info") complaints += line;
+        },
+        nullptr, look_every);
+  }
+  /// From here on is seen soon what the kernel does not tell of.
+  void look_often() {
+    kept.reset();
+    auto again = carrier::take();
+    ASSERT_TRUE(again) << again.error().message;
+    begin(std::move(*again), std::chrono::milliseconds{300});
+  }
+  void TearDown() override {
+    kept.reset();
+    EXPECT_EQ(complaints, "");
+  }
+  /// A VM there, and the network, which the node has given up.
+  tl::expected<carrier, error> with_vm_on(const std::string& network) {
+    auto spec = fixture::spec_of("web");
+    spec.add_nics()->set_network(network);
+    f.create(spec, 1);
+    kept.reset();
+    return carrier::take();
+  }
+  static std::string tool(const std::string& line) {
+    return run_tool({find_tool("sh"), "-c", line}).output;
+  }
+  void tell() { kept->hear(f.sm.for_hosts(), true); }
+  template <class Holds>
+  static void eventually(const char* what, Holds holds) {
+    const auto until = steady::now() + std::chrono::seconds{30};
+    while (!holds()) {
+      ASSERT_LT(steady::now(), until) << what;
+      ::poll(nullptr, 0, 10);
+    }
+  }
+  [[nodiscard]] picture all() const { return picture{f.sm.for_hosts()}; }
+  static bool has_route(const std::string& to) {
+    return tool("ip route show proto 77").find(to) != std::string::npos;
+  }
+};
+
+constexpr std::size_t offload_bytes = 10;  // virtio_net_hdr
+
+/// An Ethernet frame with a DHCP question, behind the header that a tap for QEMU has.
+std::string discover(const std::string& mac) {
+  const std::string dhcp =
+      std::string{
+          "\x01\x01\x06\x00"
+          "abcd",
+          8} +
+      std::string(20, '\0') + mac + std::string(202, '\0') + "\x63\x82\x53\x63\x35\x01\x01\xff";
+  const auto udp = big_endian(68, 2) + big_endian(67, 2) +
+                   big_endian(static_cast<std::uint32_t>(8 + dhcp.size()), 2) +
+                   std::string(2, '\0');
+  auto ip = std::string{"\x45\x00", 2} +
+            big_endian(static_cast<std::uint32_t>(20 + 8 + dhcp.size()), 2) + std::string(4, '\0') +
+            std::string{"\x40\x11\x00\x00", 4} + std::string(4, '\0') + std::string(4, '\xff');
+  ip.replace(10, 2, ip_checksum(ip));
+  return std::string(offload_bytes, '\0') + std::string(6, '\xff') + mac + "\x08" +
+         std::string(1, '\0') + ip + udp + dhcp;
+}
+
+TEST_F(made_host, follows_the_state_and_repairs_what_others_break) {
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  tool("nft flush ruleset; ip link del dev bxt0a4d0002");
+  f.create("db", 1);
+  tell();
+  eventually("all is there again", [] {
+    return has_route("10.77.0.2 dev") && has_route("10.77.0.3 dev") &&
+           tool("nft list tables").find("blixard") != std::string::npos;
+  });
+  f.node_down(1);
+  tell();
+  eventually("what left is gone", [] { return !has_route("10.77.0.2 dev"); });
+  kept->leave();
+  EXPECT_THAT(
+      tool("ip link; ip route show proto 77; ip rule; nft list tables"),
+      ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard")), Not(HasSubstr("77"))));
+}
+
+TEST_F(made_host, a_port_that_a_program_has_stays_its_own_and_is_named) {
+  const unique_fd program{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+  sockaddr_in where{};
+  where.sin_family = AF_INET;
+  socklen_t size = sizeof where;
+  ASSERT_EQ(::bind(program.get(), reinterpret_cast<const sockaddr*>(&where), size), 0);
+  ASSERT_EQ(::listen(program.get(), 1), 0);
+  ::getsockname(program.get(), reinterpret_cast<sockaddr*>(&where), &size);
+  const host_port port{ntohs(where.sin_port), false};
+  const auto taken = taken_ports({port, {1, false}});
+  ASSERT_EQ(taken.size(), 1U);
+  EXPECT_THAT(taken.at(port), HasSubstr("(process " + std::to_string(::getpid()) + ")"));
+}
+
+TEST_F(made_host, a_firewall_that_cuts_vms_off_is_named_with_what_mends_it) {
+  tool(
+      "nft 'add table ip filter; add chain ip filter FORWARD { type filter hook forward priority 0;"
+      " policy drop; }'");
+  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U);
+  EXPECT_THAT(firewalls_in_the_way({})[0], HasSubstr("nft insert rule ip filter FORWARD iifname"));
+  for (const std::string way : {"iifname", "oifname"})
+    tool("nft insert rule ip filter FORWARD " + way + " '\"bx*\"' accept");
+  EXPECT_THAT(firewalls_in_the_way({}), ::testing::IsEmpty());
+  tool(
+      "nft 'add chain ip filter INPUT { type filter hook input priority 0; policy drop; };"
+      " add table ip6 filter; add chain ip6 filter INPUT { type filter hook input priority 0;"
+      " policy drop; }'");
+  ASSERT_EQ(firewalls_in_the_way({}).size(), 1U) << "VMs have no IPv6 to be cut off from";
+  EXPECT_EQ(firewalls_in_the_way({.has_ipv6 = true}).size(), 2U);
+  EXPECT_THAT(firewalls_in_the_way({})[0], HasSubstr("nft insert rule ip filter INPUT iifname"));
+  tool("nft insert rule ip filter INPUT iifname '\"bxt*\"' udp dport '{ 53, 67 }' accept");
+  tool("nft insert rule ip filter INPUT udp dport 4789 accept");
+  EXPECT_THAT(firewalls_in_the_way({}), ::testing::IsEmpty());
+}
+
+TEST_F(made_host, forwards_packets_from_the_first_vm_on_and_not_when_the_node_has_left) {
+  const auto forwards = [] { return tool("cat /proc/sys/net/ipv4/ip_forward") == "1\n"; };
+  tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
+  tell();
+  eventually("the node has its address",
+             [] { return tool("ip address").find("10.77.255.1") != std::string::npos; });
+  EXPECT_FALSE(forwards());
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  EXPECT_TRUE(forwards());
+  kept.reset();  // and its next life has no network
+  EXPECT_FALSE(carrier::clear_away(node_id{2})) << "it is another node's";
+  EXPECT_TRUE(carrier::clear_away(node_id{1}));
+  EXPECT_FALSE(forwards());
+  EXPECT_THAT(tool("ip rule"), Not(HasSubstr("77")));
+  EXPECT_THAT(tool("ip link; ip route show proto 77; nft list tables"),
+              ::testing::AllOf(Not(HasSubstr("bx")), Not(HasSubstr("blixard"))));
+}
+
+TEST_F(made_host, a_route_of_others_is_left_alone_and_named) {
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  tool("ip route add 10.77.3.0/24 dev lo");
+  eventually("ours are gone", [] {
+    return tool("ip route show proto 77; ip address").find("10.77.") == std::string::npos;
+  });
+  EXPECT_THAT(kept->troubles(), ::testing::Contains(HasSubstr("10.77.3.0/24 dev lo")));
+  tool("ip route del 10.77.3.0/24 dev lo");
+  eventually("and are back", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  EXPECT_THAT(kept->troubles(), ::testing::IsEmpty());
+  kept.reset();
+  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("10.77.3.0/24 dev lo"));
+}
+
+TEST_F(made_host, a_wider_route_of_others_is_in_nobodys_way) {
+  f.create("web", 1);
+  tell();
+  const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
+  eventually("the VM has a route", is_there);
+  tool("ip route add 10.0.0.0/8 dev lo");
+  tool("ip link add other type dummy");  // which is noticed after it
+  for (int i = 0; i < 20; ++i) {
+    EXPECT_TRUE(is_there());
+    ::poll(nullptr, 0, 50);
+  }
+  EXPECT_THAT(kept->troubles(), ::testing::IsEmpty());
+}
+
+TEST_F(made_host, what_the_tools_say_is_for_the_log_alone) {
+  look_often();
+  tool("ip link add other type vxlan id 7700 dstport 4789");
+  f.create("web", 1);
+  tell();
+  eventually("the cluster is told", [this] { return !kept->troubles().empty(); });
+  EXPECT_THAT(
+      kept->troubles(),
+      ::testing::ElementsAre("the host refuses part of the network setup: see the node's log"));
+  ::poll(nullptr, 0, 2000);
+  EXPECT_THAT(kept->troubles(), ::testing::SizeIs(1)) << "nobody has taken anything away";
+  tool("ip link del other");
+  eventually("it is right again", [this] { return kept->troubles().empty(); });
+  kept.reset();
+  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("link bx0: "));
+}
+
+TEST_F(made_host, nobody_else_opens_the_link_of_a_vm) {
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  const auto opens = [](const std::string& link) {
+    const auto child = ::fork();
+    if (child == 0) {
+      const int tun = ::open("/dev/net/tun", O_RDWR | O_CLOEXEC);
+      ifreq request{};
+      std::strncpy(request.ifr_name, link.c_str(), IFNAMSIZ - 1);
+      request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
+      ::_exit(::setresuid(1234, 1234, 1234) != 0       ? 2
+              : ::ioctl(tun, TUNSETIFF, &request) != 0 ? errno == EPERM ? 1 : 3
+                                                       : 0);
+    }
+    int status = 0;
+    ::waitpid(child, &status, 0);
+    return WEXITSTATUS(status);
+  };
+  EXPECT_EQ(opens("bxt0a4d0002"), 1);
+  tool("ip tuntap add dev anybody mode tap vnet_hdr");
+  EXPECT_THAT(opens("anybody"), ::testing::AnyOf(0, 1)) << "some kernels let nobody in there";
+  EXPECT_TRUE(vm::own_tap("anybody"));
+  EXPECT_EQ(opens("anybody"), 1);
+}
+
+TEST_F(made_host, links_of_others_that_begin_as_ours_stay) {
+  tool("for name in bxlan bx10 bxb1 bxl0123456z; do ip link add $name type bridge; done");
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  kept->leave();
+  EXPECT_EQ(tool("ip -o link | grep -o ' bx[0-9a-z]*' | tr -d '\\n'"),
+            " bxlan bx10 bxb1 bxl0123456z");
+}
+
+TEST_F(made_host, a_link_that_a_guard_has_made_first_does_not_make_the_host_a_router) {
+  tool("echo 0 >/proc/sys/net/ipv4/ip_forward");
+  ASSERT_TRUE(vm::open_tap("bxt0a4d0002"));
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  EXPECT_THAT(tool("ip link show bx0"), HasSubstr("ip_forward was 0"));
+}
+
+TEST_F(made_host, a_link_without_an_owner_gets_one_when_its_vm_has_stopped) {
+  tool("ip tuntap add dev bxt0a4d0002 mode tap vnet_hdr");
+  unique_fd qemu{::open("/dev/net/tun", O_RDWR | O_CLOEXEC)};
+  ifreq request{};
+  std::strncpy(request.ifr_name, "bxt0a4d0002", IFNAMSIZ - 1);
+  request.ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR;
+  ASSERT_EQ(::ioctl(qemu.get(), TUNSETIFF, &request), 0);
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  const auto has_owner = [] {
+    return tool("ip -d link show bxt0a4d0002").find(" user ") != std::string::npos;
+  };
+  EXPECT_FALSE(has_owner());
+  qemu.reset();
+  eventually("it has an owner", has_owner);
+}
+
+TEST_F(made_host, a_link_that_is_open_when_its_vm_has_left_is_cut_off_and_serves_it_again) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}};
+  const auto with_vm = plan_for(all(), here);
+  const auto tap = *with_vm.taps.begin();
+  auto without = with_vm;
+  without.taps.clear();
+  std::erase_if(without.steps, [&](const auto& step) { return step.second.link == tap; });
+  ASSERT_EQ(ours->carry_out(with_vm, here), "");
+  const auto index = ::if_nametoindex(tap.c_str());
+  const auto is_up = [&] { return !tool("ip link show up dev " + tap).empty(); };
+
+  auto qemu = vm::open_tap(tap);
+  EXPECT_EQ(ours->carry_out(without, here), "");
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
+  EXPECT_FALSE(is_up());
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  EXPECT_EQ(ours->carry_out(with_vm, here), "");
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), index);
+  EXPECT_TRUE(is_up());
+  EXPECT_TRUE(has_route("dev " + tap));
+
+  EXPECT_EQ(ours->carry_out(without, here), "");
+  qemu->reset();
+  ours->own_taps();
+  EXPECT_EQ(::if_nametoindex(tap.c_str()), 0U);
+}
+
+TEST_F(made_host, a_setting_of_others_that_cuts_vms_off_is_named) {
+  tool(
+      "ip link add up0 type veth peer name other; ip link set up0 up; ip link set other up;"
+      " ip route add default dev up0; echo 1 >/proc/sys/net/ipv4/ip_forward");
+  EXPECT_THAT(settings_in_the_way(routes_of_host()), ::testing::IsEmpty());
+  tool("cd /proc/sys/net/ipv4/conf; echo 0 >up0/forwarding; echo 8 >all/arp_ignore");
+  EXPECT_THAT(settings_in_the_way(routes_of_host()),
+              ::testing::ElementsAre(HasSubstr("`sysctl net/ipv4/conf/up0/forwarding=1`"),
+                                     HasSubstr("arp_ignore")));
+}
+
+TEST_F(made_host, what_the_tools_refuse_hides_nothing_else_that_is_missing) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}};
+  auto wanted = plan_for(all(), here);
+  wanted.steps["1 none"] = {.make = "link set dev none up"};
+  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("none"));
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  tool("ip route flush proto 77");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::routes));
+}
+
+TEST_F(made_host, any_change_of_our_tables_by_others_is_harm_and_none_of_our_own) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .has_ipv6 = true};
+  const auto wanted = plan_for(all(), here);
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  const auto whole = tool("nft -s list ruleset");
+  for (const char* harm :
+       {"{ echo flush ruleset; nft list ruleset; } | nft -f -", "nft flush set ip blixard seats",
+        "nft 'add table ip blixard { flags dormant; }'",
+        "nft insert rule ip6 blixard through accept",
+        "nft add element ip blixard nodes { 192.0.2.1 }", "nft add table bridge blixard"}) {
+    EXPECT_EQ(tool(harm), "");
+    EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table)) << harm;
+    EXPECT_EQ(ours->carry_out(wanted, here), "");
+    EXPECT_EQ(tool("nft -s list ruleset"), whole) << harm;
+    EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty()) << harm;
+  }
+  tool("nft add table ip other");
+  f.create("db", 1);
+  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
+  tool("nft insert rule ip blixard to_guest accept");
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table))
+      << "a change of our own behind it does not hide it";
+}
+
+TEST_F(made_host, lost_news_are_harm_unless_a_change_of_our_own_has_filled_their_room) {
+  auto ours = with_vm_on("default");
+  ASSERT_TRUE(ours);
+  const auto large_set = [](const std::string& table) {
+    std::string out = "table ip " + table + " { set large { type mark; elements = { 0";
+    for (int i = 1; i < 150'000; ++i) out += ", " + std::to_string(i);
+    return out + " }; }; }\n";
+  };
+  const host here{.self = node_id{1}};
+  auto wanted = plan_for(all(), here);
+  wanted.filter += large_set("blixard");
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::IsEmpty());
+  EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, large_set("other")).output, "");
+  EXPECT_THAT(ours->find_missing(false), ::testing::ElementsAre(part::table));
+}
+
+TEST_F(made_host, a_bridge_that_is_made_anew_has_its_vms_again) {
+  const auto make = "ip link add br0 type bridge; ip link set br0 up";
+  tool(make);
+  auto ours = with_vm_on("bridge:br0");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .bridges = {{"br0", 1500}}};
+  const auto is_on = [] {
+    return tool("ip link show master br0").find("bxt") != std::string::npos;
+  };
+  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_TRUE(is_on());
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  tool(std::string{"ip link del br0; "} + make);
+  EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(part::links));
+  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_TRUE(is_on());
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+}
+
+TEST_F(made_host, each_table_is_watched_and_goes_when_nothing_needs_it) {
+  tool("ip link add br0 type bridge; ip link set br0 up");
+  auto ours = with_vm_on("bridge:br0");
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .has_ipv6 = true, .bridges = {{"br0", 1500}}};
+  const auto wanted = plan_for(all(), here);
+  ASSERT_THAT(wanted.filter, HasSubstr("table ip6 blixard {"));
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  for (const char* harm :
+       {"delete table ip6 blixard", "delete table bridge blixard", "delete table ip blixard",
+        "flush chain ip blixard guests", "flush table ip6 blixard"}) {
+    EXPECT_EQ(tool(std::string{"nft "} + harm), "");
+    EXPECT_THAT(ours->find_missing(true), ::testing::ElementsAre(part::table)) << harm;
+    EXPECT_EQ(ours->carry_out(wanted, here), "");
+    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << harm;
+  }
+  f.node_down(1);  // the VM goes while the daemon is away
+  ours = tl::unexpected(make_error(errc::unsupported, ""));
+  ours = carrier::take();
+  ASSERT_TRUE(ours);
+  ASSERT_EQ(plan_for(all(), here).bridge_filter, "");
+  EXPECT_EQ(ours->carry_out(plan_for(all(), here), here), "");
+  EXPECT_THAT(tool("nft list tables"), Not(HasSubstr("bridge blixard")));
+}
+
+TEST_F(made_host, whatever_somebody_takes_away_is_missed_and_made_again) {
+  kept.reset();
+  f.create("web", 1);
+  auto second = fixture::node_of(2);
+  second.set_level(1);
+  second.set_address("10.99.0.2:7001");
+  state::set_reach(second, {pb::Node::REACH_ALL, true});
+  f.register_node(second);
+  f.create("far", 2);
+  auto ours = carrier::take();
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .address = "0.0.0.0", .has_ipv6 = true};
+  const auto wanted = plan_for(all(), here);
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  const auto there = read_kernel_state();
+  ASSERT_TRUE(there);
+  for (const auto& [name, s] : wanted.steps)
+    EXPECT_TRUE(there->has(s)) << s.make << "\n" << tool("ip a; ip r; ip -6 r; ip n; bridge fdb");
+  EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty());
+  const std::pair<const char*, part> harms[] = {
+      {"ip route flush proto 77", part::routes},
+      {"ip -6 route flush proto 77", part::routes},
+      {"ip route del unreachable 10.77.0.0/16", part::routes},
+      {"ip rule del pref 77", part::routes},
+      {"ip -6 rule del pref 77", part::routes},
+      {"ip addr flush dev bxt0a4d0002", part::routes},
+      {"ip addr flush dev bx0", part::routes},
+      {"ip neigh flush nud permanent dev bx0", part::routes},
+      {"bridge fdb del 02:bb:0a:4d:ff:02 dev bx0 dst 10.99.0.2", part::routes},
+      {"ip link set bxt0a4d0002 down", part::links},
+      {"ip link set bx0 down", part::links},
+      {"ip link set bxt0a4d0002 mtu 1300", part::links},
+      {"ip link set bx0 alias nobody", part::links},
+      {"ip link del bxt0a4d0002", part::links},
+      {"ip link del bx0", part::links},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/proxy_arp", part::links},
+      {"echo 1 >/proc/sys/net/ipv6/conf/bxt0a4d0002/disable_ipv6", part::links},
+      {"echo 8 >/proc/sys/net/ipv4/conf/bxt0a4d0002/arp_ignore", part::links},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bxt0a4d0002/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv6/conf/bxt0a4d0002/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/bx0/forwarding", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv4/conf/default/forwarding; ip link del bxt0a4d0002", part::links},
+      {"echo 0 >/proc/sys/net/ipv4/ip_forward", part::forwarding},
+      {"echo 0 >/proc/sys/net/ipv6/conf/all/forwarding", part::forwarding}};
+  for (const auto& [harm, what] : harms) {
+    EXPECT_EQ(tool(harm), "") << harm;
+    EXPECT_THAT(ours->find_missing(false), ::testing::Contains(what)) << harm;
+    EXPECT_EQ(ours->carry_out(wanted, here), "") << harm;
+    EXPECT_THAT(ours->find_missing(true), ::testing::IsEmpty()) << harm;
+  }
+}
+
+TEST_F(made_host, who_takes_something_away_again_and_again_is_named) {
+  f.create("web", 1);
+  tell();
+  const auto is_there = [] { return has_route("10.77.0.2 dev bxt0a4d0002"); };
+  eventually("the VM has a route", is_there);
+  for (int i = 0; i < undone::often; ++i) {
+    EXPECT_THAT(kept->troubles(), ::testing::IsEmpty()) << "time " << i;
+    tool("nft flush ruleset");
+    eventually("the table is back", [] {
+      return tool("nft list table ip blixard").find("chain to_guest") != std::string::npos;
+    });
+  }
+  eventually("it is said", [this] { return !kept->troubles().empty(); });
+  EXPECT_THAT(kept->troubles(),
+              ::testing::ElementsAre(::testing::AllOf(
+                  HasSubstr("nft"), HasSubstr("keeps removing the node's nftables table"),
+                  HasSubstr("`delete table`"))));
+  kept.reset();
+  EXPECT_THAT(std::exchange(complaints, {}), HasSubstr("keeps removing"));
+}
+
+TEST_F(made_host, without_walls_there_is_no_network) {
+  kept.reset();
+  f.create("web", 1);
+  auto ours = carrier::take();
+  ASSERT_TRUE(ours);
+  const host here{.self = node_id{1}, .address = "0.0.0.0"};
+  auto wanted = plan_for(all(), here);
+  const auto good = std::exchange(wanted.filter, "no table");
+  EXPECT_THAT(ours->carry_out(wanted, here), HasSubstr("creates no links"));
+  EXPECT_THAT(tool("ip link"), Not(HasSubstr("bx")));
+  wanted.filter = good;
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  const auto link = tool("ip link show bx0");
+  EXPECT_EQ(ours->carry_out(wanted, here), "");
+  EXPECT_EQ(tool("ip link show bx0"), link) << "a link without an address of its own stays";
+}
+
+TEST_F(made_host, a_guest_is_told_its_address) {
+  f.create("web", 1);
+  tell();
+  eventually("the VM has a route", [] { return has_route("10.77.0.2 dev bxt0a4d0002"); });
+  const auto guest = vm::open_tap("bxt0a4d0002");
+  ASSERT_TRUE(guest) << guest.error().message;
+  const auto question = discover(f.vm("web").nics(0).mac());
+  std::string heard;
+  eventually("an offer comes", [&] {
+    (void)!::write(guest->get(), question.data(), question.size());
+    std::array<char, 4096> frame{};
+    for (pollfd p{guest->get(), POLLIN, 0}; ::poll(&p, 1, 100) == 1;) {
+      const auto n = ::read(guest->get(), frame.data(), frame.size());
+      heard.assign(frame.data(), static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+      if (heard.find(std::string{"abcd"}) != std::string::npos) return true;
+    }
+    return false;
+  });
+  EXPECT_THAT(heard, HasSubstr(std::string("\x0a\x4d\x00\x02", 4)));
+}
+
+}  // namespace
+}  // namespace blixard::network

@@ -1,0 +1,517 @@
+// Several hosts, with the networks that their nodes keep, and VMs that say what they should not.
+// Hosts are network namespaces on a LAN of the test's, VMs are others behind links that have the
+// names of their taps; nothing leaves them.
+#include <gmock/gmock.h>
+
+#include <algorithm>
+#include <atomic>
+#include <filesystem>
+#include <map>
+#include <memory>
+#include <thread>
+
+#include "runtime/base/text/hex.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/network/host/host_network.hpp"
+#include "tests/unit/network/namespaces.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::network {
+namespace {
+
+using state::testing::fixture;
+using ::testing::ContainsRegex;
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+class hosts : public ::testing::Test {
+ protected:
+  struct one {
+    place where;
+    std::unique_ptr<host_network> kept;
+  };
+  fixture f;
+  std::unique_ptr<place> lan;
+  std::map<std::uint64_t, one> all;
+  std::map<std::string, place> guests;
+
+  static std::string lan_address(std::uint64_t n) { return "10.99.0." + std::to_string(n); }
+
+  void SetUp() override {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
+    lan = std::make_unique<place>();
+    lan->tool(
+        "ip link add lan type bridge; ip link set lan up; ip addr add 10.99.0.254/24 dev lan");
+    for (const std::uint64_t id : {1, 2, 3}) {
+      connect(all[id].where, id);
+      add_node(id, 1);
+    }
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(1);
+    c.mutable_cluster_level()->set_cluster_id(0xc253d65d451d38ddU);
+    f.run(c);
+    for (auto& [id, h] : all) start(id, h);
+  }
+  void connect(const place& p, std::uint64_t n) const {
+    const auto link = "p" + std::to_string(n);
+    lan->tool("ip link add " + link + " type veth peer name eth0 netns " + p.path() +
+              "; ip link set " + link + " master lan up");
+    p.tool("ip link set eth0 up; ip addr add " + lan_address(n) + "/24 dev eth0");
+  }
+  void add_node(std::uint64_t id, std::uint64_t incarnation, std::uint32_t level = 1) {
+    auto n = fixture::node_of(id, 1000, 1000 * state::testing::GiB);
+    n.set_level(level);
+    n.set_incarnation(incarnation);
+    n.set_address(lan_address(id) + ":7001");
+    state::set_reach(n, {pb::Node::REACH_ALL, true});
+    f.register_node(n);
+  }
+  static void start(std::uint64_t id, one& h, bool has_ipv6 = true) {
+    h.where.in([&] {
+      auto taken = carrier::take();
+      ASSERT_TRUE(taken) << taken.error().message;
+      h.kept =
+          std::make_unique<host_network>(std::move(*taken),
+                                         host{.self = node_id{id},
+                                              .address = lan_address(id),
+                                              .has_ipv6 = has_ipv6,
+                                              .own_ports = {7001}},
+                                         [id](const std::string& level, const std::string& line) {
+                                           if (level != "info")
+                                             ADD_FAILURE() << "node " << id << ": " << line;
+                                         });
+    });
+  }
+  void tell() {
+    for (auto& [id, h] : all)
+      if (h.kept) h.kept->hear(f.sm.for_hosts(), true);
+  }
+  std::string address(const std::string& vm) { return f.vm(vm).nics(0).address(); }
+
+  /// The VM's link on its node, and the VM behind it.
+  void boot(const std::string& name, const std::string& tenant = "default") {
+    const auto vm = *f.sm.vm(tenant, name);
+    const auto& nic = vm.nics(0);
+    guests.erase(name);
+    const auto& guest = guests[name];
+    all.at(vm.node()).where.tool("ip link add " + vm::tap_name(nic.mac()) +
+                                 " type veth peer name eth0 netns " + guest.path());
+    guest.tool("ip link set eth0 address " + hex_of(nic.mac(), ":") + " mtu 1450 up; ip addr add " +
+               nic.address() + "/32 dev eth0; ip addr add " + nic.address6() +
+               "/128 dev eth0 nodad; ip route add default via 10.77.0.1 dev eth0 onlink");
+  }
+  void create(const std::string& name, std::uint64_t node, const std::string& tenant = "default") {
+    auto spec = fixture::spec_of(name);
+    spec.set_tenant(tenant);
+    f.create(spec, node);
+    if (tenant == "default") boot(name);
+  }
+  bool reaches(const std::string& from, const std::string& to) {
+    return guests.at(from).tool("busybox ping -c 1 -W 1 " + to).find("1 packets received") !=
+           std::string::npos;
+  }
+};
+
+TEST_F(hosts, vms_reach_each_other_after_a_partition_and_the_death_of_a_host) {
+  create("web", 1);
+  create("db", 2);
+  tell();
+  const auto db = address("db");
+  eventually("web reaches db", [&] { return reaches("web", db); });
+  eventually("by IPv6, which a router has told it of",
+             [&] { return reaches("web", f.vm("db").nics(0).address6()); });
+  lan->tool("ip link set p2 down");
+  EXPECT_FALSE(reaches("web", db));
+  lan->tool("ip link set p2 up");
+  eventually("the partition is over", [&] { return reaches("web", db); });
+
+  all.at(2).kept.reset();
+  lan->tool("ip link set p2 down");
+  f.node_down(2);
+  const auto waiting = f.vm("db");
+  f.place(waiting.id(), waiting.generation(), 3);
+  boot("db");
+  tell();
+  EXPECT_EQ(address("db"), db);
+  eventually("web reaches it on its new host", [&] { return reaches("web", db); });
+}
+
+TEST_F(hosts, what_a_vm_or_a_stranger_forges_arrives_nowhere) {
+  create("web", 1);
+  create("db", 2);
+  create("evil", 1);
+  tell();
+  const mouth ear{guests.at("db"), "0.0.0.0", 5000};
+  const mouth good{guests.at("web")};
+  const auto control = [&](const mouth& to, const std::string& at, const mouth& by) {
+    std::string heard;
+    eventually("an honest word arrives", [&] {
+      by.say("honest", at, 5000);
+      heard += to.heard();
+      return heard.find("honest") != std::string::npos;
+    });
+    EXPECT_THAT(heard, Not(HasSubstr("forged")));
+  };
+  control(ear, address("db"), good);
+
+  // By the wall alone: without it the same word arrives.
+  const auto arrives_without = [&](std::uint64_t host, const std::string& wall, const mouth& by) {
+    all.at(host).kept.reset();  // it would put it up again
+    all.at(host).where.tool("nft flush chain ip blixard " + wall);
+    std::string heard;
+    eventually("it is the wall that keeps it out", [&] {
+      by.say("forged", address("db"), 5000);
+      heard += ear.heard();
+      return heard.find("forged") != std::string::npos;
+    });
+  };
+
+  // The address of another VM.
+  guests.at("evil").tool("ip addr add " + address("web") + "/32 dev eth0");
+  const mouth liar{guests.at("evil"), address("web")};
+  liar.say("forged", address("db"), 5000);
+  control(ear, address("db"), mouth{guests.at("evil"), address("evil")});
+  arrives_without(1, "guests", liar);
+
+  // Into the link between the hosts, from the LAN.
+  const place stranger;
+  connect(stranger, 66);
+  stranger.tool(
+      "ip link add vx type vxlan id 7700 local 10.99.0.66 dstport 4789 nolearning;"
+      "ip link set vx up; ip addr add " +
+      address("web") +
+      "/32 dev vx;"
+      "bridge fdb append 02:bb:0a:4d:ff:02 dev vx dst 10.99.0.2;"
+      "ip neigh add " +
+      address("db") +
+      " lladdr 02:bb:0a:4d:ff:02 dev vx nud permanent;"
+      "ip route add " +
+      address("db") + " dev vx");
+  const mouth stranger_as_vm{stranger, address("web")};
+  stranger_as_vm.say("forged", address("db"), 5000);
+  control(ear, address("db"), good);
+  arrives_without(2, "here", stranger_as_vm);
+}
+
+TEST_F(hosts, what_begins_while_there_are_no_walls_is_forgotten_once_they_stand) {
+  create("web", 1);
+  create("spy", 1, "shop");
+  boot("spy", "shop");
+  tell();
+  auto& host = all.at(1);
+  host.where.tool("ip route add default via 10.99.0.254");
+  const std::string outside = "10.99.0.254";
+  const std::string as_it_is = address("web");
+  const mouth ear{guests.at("web"), "0.0.0.0", 5000};
+  const mouth lan_ear{*lan, "0.0.0.0", 5000};
+  const mouth web{guests.at("web")};
+  const mouth spy{guests.at("spy")};
+  const auto source = [&] {
+    web.say("x", outside, 5000);
+    ::poll(nullptr, 0, 20);
+    return lan_ear.next_from();
+  };
+  eventually("the outside sees the host's address", [&] { return source() == lan_address(1); });
+  EXPECT_EQ(ear.heard(), "");
+
+  // The firewall is loaded anew while the node is away; both go on from the same ports.
+  host.kept.reset();
+  host.where.tool("nft flush ruleset; conntrack -F");
+  // Others on the host remember connections, too.
+  host.where.tool(
+      "nft 'add table ip other; add chain ip other in { type filter hook prerouting "
+      "priority 0; }; add rule ip other in ct state established accept'");
+  eventually("without walls the spy is heard", [&] {
+    spy.say("spy", address("web"), 5000);
+    return ear.heard().find("spy") != std::string::npos;
+  });
+  eventually("and the VM's own address is seen", [&] { return source() == as_it_is; });
+  start(1, host);
+  tell();
+  eventually("there are walls", [&] {
+    return host.where.tool("nft list table ip blixard").find("to_guest") != std::string::npos;
+  });
+  eventually("the outside sees the host's address again", [&] {
+    while (!lan_ear.next_from().empty()) {
+    }
+    return source() == lan_address(1);
+  });
+  (void)ear.heard();
+  for (int i = 0; i < 20; ++i) {
+    spy.say("spy", address("web"), 5000);
+    ::poll(nullptr, 0, 10);
+  }
+  EXPECT_EQ(ear.heard(), "");
+}
+
+TEST_F(hosts, a_published_port_answers_on_every_address_of_every_host) {
+  auto spec = fixture::spec_of("log");
+  auto& port = *spec.add_publish();
+  port.set_host(514);
+  port.set_guest(5514);
+  port.set_udp(true);
+  ASSERT_EQ(f.create(spec, 1).error(), 0U);
+  boot("log");
+  tell();
+  const mouth ear{guests.at("log"), "0.0.0.0", 5514};
+  for (const std::uint64_t id : {1, 2}) {
+    const std::vector<std::string> own{lan_address(id), "10.77.255." + std::to_string(id),
+                                       "127.0.0.1", "127.0.1.1"};
+    for (const auto& at : own) {
+      const mouth sender{all.at(id).where};
+      eventually("on " + at + " of host " + std::to_string(id), [&] {
+        sender.say("a line", at, 514);
+        ::poll(nullptr, 0, 5);
+        return ear.heard().find("a line") != std::string::npos;
+      });
+    }
+  }
+}
+
+TEST_F(hosts, one_vm_does_not_fill_the_table_of_connections) {
+  create("web", 1);
+  create("db", 1);
+  tell();
+  auto& host = all.at(1);
+  host.where.tool("ip route add default via 10.99.0.254");
+  const mouth web{guests.at("web")};
+  const mouth db{guests.at("db")};
+  std::vector<mouth> ears;
+  for (std::uint16_t port = 6000; port < 6020; ++port) ears.emplace_back(*lan, "0.0.0.0", port);
+  eventually("the outside hears the guest", [&] {
+    web.say("x", "10.99.0.254", 6000);
+    return !ears[0].heard().empty();
+  });
+  host.kept.reset();
+  constexpr std::size_t most = 5;
+  const struct host few { .self = node_id{1}, .address = lan_address(1), .connections_max = most };
+  const auto table = plan_for(picture{f.sm.for_hosts()}, few).filter;
+  host.where.in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
+  host.where.tool("conntrack -F");
+  const auto heard_of = [&](const mouth& by) {
+    for (std::uint16_t port = 6000; port < 6020; ++port) by.say("x", "10.99.0.254", port);
+    ::poll(nullptr, 0, 200);
+    return std::ranges::count_if(ears, [](const mouth& ear) { return !ear.heard().empty(); });
+  };
+  EXPECT_EQ(heard_of(web), static_cast<long>(most));
+  EXPECT_THAT(host.where.tool("nft list counter ip blixard crowded"), HasSubstr("packets 15 "));
+  EXPECT_EQ(heard_of(db), static_cast<long>(most)) << "another VM has a share of its own";
+  EXPECT_EQ(host.where.in(refused_flows), 30U);
+}
+
+TEST_F(hosts, vms_on_a_vlan_of_the_lan_reach_what_is_on_it_and_nothing_else) {
+  if (const auto failed = lan->tool("ip link add link lan name lan20 type vlan id 20");
+      !failed.empty())
+    GTEST_SKIP() << "this kernel has no VLANs: " << failed;
+  pb::Command c;
+  for (const std::uint64_t id : {1, 2, 3}) add_node(id, 2, 2);
+  c.mutable_cluster_level()->set_level(2);
+  f.run(c);
+  c.mutable_network_create()->set_name("dmz");
+  c.mutable_network_create()->set_bridge("br0/20");
+  ASSERT_EQ(f.run(c).error(), 0U);
+  // The second host's bridge knows of VLANs itself.
+  for (const std::uint64_t id : {1, 2})
+    all.at(id).where.tool(
+        "ip link add br0 type bridge vlan_filtering " + std::to_string(id - 1) +
+        "; ip link set br0 up; ip addr flush dev eth0; ip link set eth0 master br0;"
+        " ip addr add " +
+        lan_address(id) + "/24 dev br0");
+  all.at(2).where.tool("bridge vlan add vid 20 dev eth0");
+  lan->tool("ip link set lan20 up; ip addr add 10.20.0.254/24 dev lan20");
+  for (const auto& [name, node] : {std::pair{"one", 1}, std::pair{"two", 2}}) {
+    auto spec = fixture::spec_of(name);
+    spec.add_nics()->set_network("dmz");
+    ASSERT_EQ(f.create(spec, static_cast<std::uint64_t>(node)).error(), 0U);
+    boot(name);
+    guests.at(name).tool("ip addr add 10.20.0." + std::to_string(node) +
+                         "/24 dev eth0; ip addr add 10.99.0.7" + std::to_string(node) +
+                         "/24 dev eth0");
+  }
+  tell();
+  eventually("they reach each other", [&] { return reaches("one", "10.20.0.2"); });
+  eventually("and who is on that VLAN", [&] { return reaches("two", "10.20.0.254"); });
+  EXPECT_FALSE(reaches("one", "10.99.0.254")) << "that one is on the LAN, untagged";
+}
+
+TEST_F(hosts, a_cloud_s_own_services_are_not_for_guests) {
+  create("web", 1);
+  tell();
+  lan->tool(
+      "ip addr add 169.254.169.254/16 dev lan; ip addr add 100.100.100.200/32 dev lan;"
+      " ip addr add 168.63.129.16/32 dev lan");
+  all.at(1).where.tool("ip route add default via 10.99.0.254");
+  const mouth ear{*lan, "0.0.0.0", 5000};
+  const mouth guest{guests.at("web")};
+  std::string heard;
+  eventually("the outside hears the guest", [&] {
+    for (const char* service : {"169.254.169.254", "100.100.100.200", "168.63.129.16"})
+      guest.say("forged", service, 5000);
+    guest.say("honest", "10.99.0.254", 5000);
+    heard += ear.heard();
+    return heard.find("honest") != std::string::npos;
+  });
+  EXPECT_THAT(heard, Not(HasSubstr("forged")));
+  mouth{all.at(1).where}.say("host", "169.254.169.254", 5000);
+  eventually("the host is heard there",
+             [&] { return ear.heard().find("host") != std::string::npos; });
+}
+
+TEST_F(hosts, a_node_finds_out_whether_its_vm_listens) {
+  create("web", 1);
+  tell();
+  const auto address = *parse_ipv4(f.vm("web").nics(0).address());
+  unique_fd listener;
+  sockaddr_in own{};
+  own.sin_family = AF_INET;
+  socklen_t size = sizeof own;
+  guests.at("web").in([&] {
+    listener = unique_fd{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    EXPECT_EQ(::bind(listener.get(), reinterpret_cast<const sockaddr*>(&own), sizeof own), 0);
+    ::listen(listener.get(), 1);
+    ::getsockname(listener.get(), reinterpret_cast<sockaddr*>(&own), &size);
+  });
+  const auto said = [&](std::uint16_t port) {
+    return all.at(1).where.in([&] { return all.at(1).kept->probe_port(address, port); });
+  };
+  eventually("it is reached", [&] {
+    return said(ntohs(own.sin_port)).find("something listens there") != std::string::npos;
+  });
+  EXPECT_THAT(said(1), HasSubstr("nothing listens there"));
+}
+
+TEST_F(hosts, a_guest_that_floods_its_node_costs_others_nothing) {
+  create("web", 1);
+  create("db", 1);
+  tell();
+  const auto db_is_found = [&] {
+    return guests.at("web").tool("busybox nslookup db.vm.internal 10.77.0.1").find(address("db")) !=
+           std::string::npos;
+  };
+  eventually("names are answered", db_is_found);
+  std::atomic<bool> over = false;
+  std::thread flood{[&] {
+    const mouth loud{guests.at("db")};
+    std::string garbage(600, '\x01');
+    for (std::uint32_t i = 0; i < 1'000'000 && !over; ++i) {
+      garbage[i % garbage.size()] = static_cast<char>(i * 7);
+      loud.say(garbage, "10.77.0.1", i % 2 == 0 ? 53 : 67);
+    }
+  }};
+  for (int i = 0; i < 10; ++i) EXPECT_TRUE(db_is_found()) << "question " << i;
+  over = true;
+  flood.join();
+}
+
+TEST_F(hosts, who_sends_without_a_pause_reaches_a_vm_that_has_moved) {
+  auto spec = fixture::spec_of("log");
+  auto& port = *spec.add_publish();
+  port.set_host(514);
+  port.set_guest(514);
+  port.set_udp(true);
+  ASSERT_EQ(f.create(spec, 1).error(), 0U);
+  boot("log");
+  tell();
+  const mouth sender{*lan};
+  const auto arrives = [&](const mouth& ear) {
+    sender.say("a line", lan_address(1), 514);
+    return ear.heard().find("a line") != std::string::npos;
+  };
+  {
+    const mouth ear{guests.at("log"), "0.0.0.0", 514};
+    eventually("it arrives", [&] { return arrives(ear); });
+  }
+  f.node_down(1);
+  const auto waiting = f.vm("log");
+  f.place(waiting.id(), waiting.generation(), 2);
+  add_node(1, 2);
+  boot("log");
+  tell();
+  const mouth ear{guests.at("log"), "0.0.0.0", 514};
+  eventually("it arrives elsewhere", [&] { return arrives(ear); });
+}
+
+TEST_F(hosts, a_node_that_knows_a_part_of_its_vms_leaves_the_others_alone) {
+  create("web", 1);
+  tell();
+  auto& host = all.at(1);
+  const auto tap = vm::tap_name(f.vm("web").nics(0).mac());
+  const auto link = [&] { return host.where.tool("cat /sys/class/net/" + tap + "/ifindex"); };
+  eventually("its link has a route", [&] {
+    return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
+  });
+  const auto before = link();
+  host.kept.reset();
+  start(1, host);
+  state::machine part;  // a node that has just started reads its log again
+  part.apply(entry{term{1}, log_index{1}, entry_kind::normal, {}});
+  host.kept->hear(part.for_hosts(), false);
+  ::poll(nullptr, 0, 500);
+  EXPECT_EQ(link(), before);
+  tell();
+  eventually("it is reached", [&] {
+    return host.where.tool("ip route show proto 77").find(address("web")) != std::string::npos;
+  });
+  EXPECT_EQ(link(), before);
+  host.kept.reset();
+}
+
+TEST_F(hosts, one_that_has_no_ipv6_any_more_has_no_walls_for_it) {
+  auto& host = all.at(1);
+  create("web", 1);
+  tell();
+  const auto has_walls = [&](const char* family) {
+    const auto all_tables = host.where.tool("nft list tables");
+    return all_tables.find(std::string{"table "} + family + " blixard") != std::string::npos;
+  };
+  eventually("it has both", [&] { return has_walls("ip") && has_walls("ip6"); });
+  host.kept.reset();
+  start(1, host, false);
+  tell();
+  eventually("one is gone", [&] { return !has_walls("ip6"); });
+  EXPECT_TRUE(has_walls("ip"));
+  host.kept.reset();  // before the link to the guest goes
+}
+
+TEST_F(hosts, two_hundred_vms_are_there_soon_and_one_more_touches_none_of_them) {
+  const auto& host = all.at(1).where;
+  const auto routes = [&] {
+    const auto said = host.tool("ip route show proto 77 | grep -c '^10.77.[0-9]'");
+    return std::stoi(said);
+  };
+  tell();
+  eventually("nodes have routes", [&] { return routes() == 2; });
+  const auto open_files = [] {
+    namespace fs = std::filesystem;
+    return std::distance(fs::directory_iterator{"/proc/self/fd"}, fs::directory_iterator{});
+  };
+  const auto open_before = open_files();
+  for (int i = 0; i < 200; ++i) f.create("vm" + std::to_string(i), 1 + i % 3);
+  const auto begin = std::chrono::steady_clock::now();
+  tell();
+  eventually("all have routes", [&] { return routes() == 202; });
+  const auto took = std::chrono::steady_clock::now() - begin;
+  RecordProperty("milliseconds", std::to_string(took / std::chrono::milliseconds{1}));
+  eventually("names are served", [&] {
+    return host.tool("ss -Hlnu sport = 53").find("10.77.0.1:53") != std::string::npos;
+  });
+  EXPECT_LT(open_files() - open_before, 40) << "sockets are for all links together";
+  f.create("last", 2);
+  const auto last = address("last");
+  std::string seen, walls;
+  std::thread watch{[&] { seen = host.tool("timeout 3 ip monitor route | grep 'proto 77'"); }};
+  std::thread watch_walls{[&] { walls = host.tool("timeout 3 nft monitor"); }};
+  ::poll(nullptr, 0, 500);
+  tell();
+  watch.join();
+  watch_walls.join();
+  EXPECT_THAT(seen, HasSubstr(last + " via"));
+  EXPECT_THAT(seen, Not(HasSubstr("Deleted")));
+  EXPECT_EQ(std::ranges::count(seen, '\n'), 2) << seen;  // and its IPv6 address
+  EXPECT_THAT(walls, ContainsRegex("add element ip blixard s[0-9a-f]+ . " + last + " "));
+  EXPECT_THAT(walls, Not(HasSubstr("delete")));
+  EXPECT_LE(std::ranges::count(walls, '\n'), 4) << walls;
+}
+
+}  // namespace
+}  // namespace blixard::network

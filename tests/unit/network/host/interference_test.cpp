@@ -1,0 +1,81 @@
+// What others undo: once is nobody's business, again and again is said, with who it probably is.
+#include "runtime/network/host/interference.hpp"
+
+#include <gmock/gmock.h>
+#include <stdlib.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "runtime/network/host/sysctl_files.hpp"
+
+namespace blixard::network {
+namespace {
+
+using namespace std::chrono_literals;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+const undone::time_point begin{1000h};
+
+TEST(undone, again_and_again_is_said_with_what_ends_it) {
+  undone u;
+  EXPECT_TRUE(u.note(part::routes, "", "", begin));
+  EXPECT_TRUE(u.note(part::routes, "systemd-networkd", "", begin + 1min));
+  EXPECT_THAT(u.sentences(begin + 1min), IsEmpty());
+  EXPECT_TRUE(u.note(part::routes, "", "", begin + 2min));
+  EXPECT_THAT(u.sentences(begin + 2min),
+              ElementsAre("systemd-networkd keeps removing addresses and routes of VMs: set "
+                          "`ManageForeignRoutes=no` and `ManageForeignRoutingPolicyRules=no` under "
+                          "[Network] in /etc/systemd/networkd.conf"));
+  EXPECT_FALSE(u.note(part::routes, "", "", begin + 3min)) << "the log has it by now";
+  EXPECT_THAT(u.sentences(begin + 14min), IsEmpty()) << "it has ended";
+  EXPECT_TRUE(u.note(part::routes, "", "", begin + 15min)) << "this is another story";
+}
+
+TEST(undone, what_happens_now_and_then_is_not_said) {
+  undone u;
+  for (int i = 0; i < 20; ++i) EXPECT_TRUE(u.note(part::table, "nft", "", begin + i * 6min));
+  EXPECT_THAT(u.sentences(begin + 114min), IsEmpty());
+}
+
+TEST(undone, nobody_is_named_who_is_not_known) {
+  undone u;
+  for (int i = 0; i < undone::often; ++i)
+    u.note(part::forwarding, "", "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0", begin);
+  EXPECT_THAT(u.sentences(begin),
+              ElementsAre("another program keeps removing packet forwarding: "
+                          "/etc/sysctl.d/a.conf sets net.ipv4.ip_forward to 0"));
+}
+
+TEST(undone, a_socket_that_systemd_has_opened_is_that_of_networkd) {
+  EXPECT_EQ(name_of_sender(1, "/"), "systemd-networkd");
+  EXPECT_EQ(name_of_sender(1, "/no/such/folder"), name_of_process(1));
+}
+
+TEST(sysctl_files, the_one_that_is_loaded_last_counts) {
+  std::string root = ::testing::TempDir() + "sysctl-XXXXXX";
+  ASSERT_NE(::mkdtemp(root.data()), nullptr);
+  const auto write = [&](const std::string& file, const std::string& text) {
+    std::filesystem::create_directories(std::filesystem::path{root + "/" + file}.parent_path());
+    std::ofstream{root + "/" + file} << text;
+  };
+  const auto who = [&](const std::string& value) {
+    const auto file = file_that_sets("net.ipv4.ip_forward", value, root);
+    return file.empty() ? file : std::filesystem::relative(file, root).string();
+  };
+  EXPECT_EQ(who("0"), "");
+  write("usr/lib/sysctl.d/50-default.conf", "# net.ipv4.ip_forward = 1\n-net/ipv4/ip_forward=0\n");
+  EXPECT_EQ(who("0"), "usr/lib/sysctl.d/50-default.conf");
+  EXPECT_EQ(who("1"), "");
+  write("etc/sysctl.d/50-default.conf", "kernel.panic = 1\n");
+  EXPECT_EQ(who("0"), "") << "it hides the other one";
+  write("etc/sysctl.conf", "net.ipv4.ip_forward = 1");
+  write("etc/sysctl.d/99.conf", "net.ipv4.ip_forward = 0\n");
+  EXPECT_EQ(who("1"), "etc/sysctl.conf");
+  EXPECT_EQ(who("0"), "");
+  std::filesystem::remove_all(root);
+}
+
+}  // namespace
+}  // namespace blixard::network

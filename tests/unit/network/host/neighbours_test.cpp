@@ -1,0 +1,321 @@
+// One host and what is around it: LANs, a VPN, servers and containers of its own. All of them are
+// network namespaces of the test's, and nothing leaves them.
+#include <gmock/gmock.h>
+
+#include <array>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "runtime/base/text/hex.hpp"
+#include "runtime/guard/shared/tap.hpp"
+#include "runtime/network/host/host_network.hpp"
+#include "runtime/network/plan/big_endian.hpp"
+#include "runtime/network/plan/flows.hpp"
+#include "tests/unit/network/namespaces.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::network {
+namespace {
+
+class neighbours : public ::testing::Test {
+ protected:
+  state::testing::fixture f;
+  std::map<std::string, place> at;  // "host", and the others by their names
+  std::unique_ptr<host_network> kept;
+  host here{.self = node_id{1}, .has_ipv6 = true};
+
+  void SetUp() override {
+    if (::geteuid() != 0) GTEST_SKIP() << "needs root, for network namespaces";
+    auto n = state::testing::fixture::node_of(1);
+    n.set_level(2);
+    state::set_reach(n, {pb::Node::REACH_ALL, true});
+    f.register_node(n);
+    for (const std::uint32_t level : {1, 2}) {
+      pb::Command c;
+      c.mutable_cluster_level()->set_level(level);
+      c.mutable_cluster_level()->set_cluster_id(0xc253d65d45000001U);
+      f.run(c);
+    }
+    on("host",
+       "echo 0 >/proc/sys/net/ipv4/ip_forward; echo 0 >/proc/sys/net/ipv6/conf/all/forwarding");
+  }
+  void on(const std::string& where, const std::string& line) {
+    EXPECT_EQ(at[where].tool(line), "") << line;
+  }
+  void start() {
+    at["host"].in([&] {
+      auto taken = carrier::take();
+      ASSERT_TRUE(taken) << taken.error().message;
+      kept = std::make_unique<host_network>(std::move(*taken), here,
+                                            [](const std::string& level, const std::string& line) {
+                                              if (level != "info") ADD_FAILURE() << line;
+                                            });
+    });
+    kept->hear(f.sm.for_hosts(), true);
+  }
+  /// A machine with a cable to that link of the host.
+  void plug(const std::string& name, const std::string& link) {
+    on("host", "ip link add name " + link + " type veth peer name eth0 netns " + at[name].path() +
+                   "; ip link set " + link + " up");
+    on(name, "ip link set eth0 up");
+  }
+  /// It has 10.LAN.0.NUMBER and fd00:LAN::NUMBER there.
+  void give(const std::string& name, const std::string& link, int lan, int number) {
+    const auto l = std::to_string(lan);
+    const auto n = std::to_string(number);
+    on(name, "ip addr add 10." + l + ".0." + n + "/24 dev " + link + "; ip addr add fd00:" + l +
+                 "::" + n + "/64 dev " + link + " nodad");
+    if (name != "host" && number != 1)
+      on(name,
+         "ip route add default via 10." + l + ".0.1; ip route add default via fd00:" + l + "::1");
+  }
+  void boot(const std::string& name, const std::string& network = "default") {
+    auto spec = state::testing::fixture::spec_of(name);
+    spec.add_nics()->set_network(network);
+    ASSERT_EQ(f.create(spec, 1).error(), 0U);
+    const auto nic = f.vm(name).nics(0);
+    on("host", "ip link add " + vm::tap_name(nic.mac()) + " type veth peer name eth0 netns " +
+                   at[name].path());
+    on(name, "ip link set eth0 address " + hex_of(nic.mac(), ":") + " up");
+    if (network != "default") return;
+    on(name, "ip addr add " + nic.address() + "/16 dev eth0; ip addr add " + nic.address6() +
+                 "/128 dev eth0 nodad; ip route add default via 10.77.0.1;"
+                 " ip route add default via fe80::1 dev eth0");
+  }
+  /// Who listens in `to` hears `from` by the address `open`, and nothing by `shut`, sent before.
+  void hears(const std::string& from, const std::string& to, const std::string& open,
+             const std::string& shut_at = {}, const std::string& shut = {}) {
+    const std::string any = open.find(':') == std::string::npos ? "0.0.0.0" : "::";
+    const mouth ear{at[to], any, 5000};
+    const mouth other_ear{at[shut.empty() ? to : shut_at], any, 5001};
+    const mouth sender{at[from], any};
+    int heard = 0;
+    // Several times: the first ones may wait for their next hop.
+    eventually(from + " is heard at " + open, [&] {
+      if (!shut.empty()) sender.say("wrong", shut, 5001);
+      sender.say("right", open, 5000);
+      return !ear.heard().empty() && ++heard == 5;
+    });
+    if (shut.empty()) return;
+    EXPECT_EQ(other_ear.heard(), "") << from << " to " << shut;
+  }
+};
+
+TEST_F(neighbours, only_its_vms_make_a_host_a_router) {
+  on("host", "for b in br0 docker0; do ip link add $b type bridge; ip link set $b up; done");
+  // Two LANs, the second one by a bridge and with two subnets; and a container.
+  const std::map<std::string, std::pair<std::string, int>> all{
+      {"a", {"lan", 1}}, {"b", {"br0", 2}}, {"c", {"br0", 3}}, {"box", {"docker0", 4}}};
+  for (const auto& [name, its] : all) {
+    const auto& [link, lan] = its;
+    plug(name, link == "lan" ? link : "to" + name);
+    if (link != "lan") on("host", "ip link set to" + name + " master " + link);
+    give("host", link, lan, 1);
+    give(name, "eth0", lan, 2);
+  }
+  on("host", "ip route add default via 10.2.0.2");
+  on("c", "ip addr add 10.2.0.3/32 dev eth0; ip addr add fd00:2::3/128 dev eth0 nodad");
+  boot("web");
+  start();
+  const auto check = [this](const std::string& begin, const std::string& middle) {
+    const auto address = [&](int lan, int n) {
+      return begin + std::to_string(lan) + middle + std::to_string(n);
+    };
+    hears("web", "a", address(1, 2));
+    hears("box", "b", address(2, 2));
+    hears("box", "c", address(3, 2));
+    hears("a", "box", address(4, 2), "b", address(2, 2));
+    hears("b", "c", address(2, 3), "c", address(3, 2));  // across the bridge, but not routed
+  };
+  check("10.", ".0.");
+  check("fd00:", "::");
+  at["host"].in([this] { kept->leave(); });
+  kept.reset();
+  on("host", "echo 1 >/proc/sys/net/ipv4/ip_forward");
+  start();
+  eventually("there is a table", [&] {
+    return at["host"].tool("nft list tables").find("blixard") != std::string::npos;
+  });
+  hears("a", "b", "10.2.0.2");  // it was a router before
+}
+
+TEST_F(neighbours, neither_a_vpn_with_a_routing_table_nor_strict_arp_cuts_vms_off) {
+  plug("vpn", "tun0");
+  on("host",
+     "ip route add 10.0.0.0/8 dev tun0 table 52; ip rule add pref 5270 lookup 52;"
+     " ip route add fc00::/7 dev tun0 table 52; ip -6 rule add pref 5270 lookup 52;"
+     " echo 2 >/proc/sys/net/ipv4/conf/all/arp_ignore");
+  boot("web");
+  boot("db");
+  start();
+  hears("web", "db", f.vm("db").nics(0).address());
+  hears("web", "db", f.vm("db").nics(0).address6());
+  hears("web", "host", "10.77.0.1");
+  at["host"].in([this] { kept->leave(); });
+  EXPECT_THAT(at["host"].tool("ip rule; ip -6 rule"), ::testing::Not(::testing::HasSubstr("77")));
+}
+
+TEST_F(neighbours, a_dhcp_server_of_the_host_and_the_node_each_get_their_own_packets) {
+  plug("client", "lan");
+  give("host", "lan", 1, 1);
+  give("client", "eth0", 1, 2);
+  boot("web");
+  const auto nic = f.vm("web").nics(0);
+  const auto octets = nic.mac().substr(2);  // of its address
+  const auto renewal = std::string{"\x01\x01\x06\0abcd\0\0\0\0", 12} + octets +
+                       std::string(12, '\0') + nic.mac() + std::string(202, '\0') +
+                       "\x63\x82\x53\x63\x35\x01\x03\xff";
+  const std::string information{"\x0bxyz", 4};
+  const mouth guest{at["web"], "0.0.0.0", 68};
+  const mouth guest6{at["web"], "::", 546};
+  const auto is_answered = [&] {
+    eventually("a renewal is answered", [&] {
+      guest.say(renewal, "10.77.0.1", 67);
+      return guest.heard().find("abcd") != std::string::npos;
+    });
+    eventually("DHCPv6 is answered", [&] {
+      guest6.say(information, "ff02::1:2", 547);
+      return guest6.heard().starts_with("\x07xyz");
+    });
+  };
+  for (const bool is_first : {true, false}) {
+    kept.reset();
+    if (!is_first) start();
+    if (!is_first) is_answered();
+    const mouth server{at["host"], "0.0.0.0", 67, true};
+    const mouth server6{at["host"], "::", 547};
+    if (is_first) start();
+    (void)guest.heard();
+    is_answered();
+    eventually("the host's server hears its client", [&] {
+      mouth{at["client"]}.say("mine", "10.1.0.1", 67);
+      return server.heard().find("mine") != std::string::npos;
+    });
+    eventually("by IPv6, too", [&] {
+      mouth{at["client"], "::"}.say("mine", "fd00:1::1", 547);
+      return server6.heard().find("mine") != std::string::npos;
+    });
+  }
+}
+
+/// A socket there, for port 53 of that address: a server's, or that of a client.
+unique_fd for_names(const place& where, int type, const char* address, bool serves) {
+  auto fd = where.in([&] { return unique_fd{::socket(AF_INET, type | SOCK_CLOEXEC, 0)}; });
+  const timeval patience{30, 0};
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(53);
+  ::inet_pton(AF_INET, address, &to.sin_addr);
+  EXPECT_EQ((serves ? ::bind : ::connect)(fd.get(), reinterpret_cast<sockaddr*>(&to), sizeof to),
+            0);
+  if (serves && type == SOCK_STREAM) ::listen(fd.get(), 1);
+  return fd;
+}
+
+TEST_F(neighbours, a_long_answer_is_cut_by_udp_and_whole_by_tcp) {
+  pb::Command c;
+  c.mutable_network_create()->set_name("shop");
+  c.mutable_network_create()->set_subnet("10.88.0.0/24");
+  c.mutable_network_create()->add_dns("10.1.0.2");
+  ASSERT_EQ(f.run(c).error(), 0U);
+  plug("server", "lan");
+  give("host", "lan", 1, 1);
+  give("server", "eth0", 1, 2);
+  boot("web", "shop");
+  on("web", "ip addr add " + f.vm("web").nics(0).address() + "/24 dev eth0");
+  start();
+  eventually("names are served", [&] { return !at["host"].tool("ss -Hlnt sport = 53").empty(); });
+  const std::string question{"ab\x01\0\0\x01\0\0\0\0\0\0\x02me\x03org\0\0\x10\0\x01", 24};
+  const auto answer_to = [](std::string asked) {
+    return asked.replace(2, 2, "\x81\x80").append(1000, 'x');
+  };
+  const auto say = [](const unique_fd& to, const std::string& what) {
+    ASSERT_EQ(::write(to.get(), what.data(), what.size()), std::ssize(what));
+  };
+  const auto hear = [](const unique_fd& from, std::size_t size) {
+    std::string out(size, '\0');
+    const auto n = ::recv(from.get(), out.data(), size, MSG_WAITALL);
+    return out.substr(0, n < 0 ? 0 : static_cast<std::size_t>(n));
+  };
+  const auto server = for_names(at["server"], SOCK_DGRAM, "10.1.0.2", true);
+  const auto guest = for_names(at["web"], SOCK_DGRAM, "10.88.0.1", false);
+  say(guest, question);
+  sockaddr node{};
+  socklen_t size = sizeof node;
+  ASSERT_EQ(::recvfrom(server.get(), nullptr, 0, MSG_PEEK, &node, &size), 0);
+  ASSERT_EQ(::connect(server.get(), &node, size), 0);
+  say(server, answer_to(hear(server, 512)));
+  const auto cut = hear(guest, 2000);
+  ASSERT_EQ(cut.size(), question.size());
+  EXPECT_NE(cut[2] & 2, 0) << "it says that there is more";
+
+  const auto listener = for_names(at["server"], SOCK_STREAM, "10.1.0.2", true);
+  std::array<unique_fd, 8> streams;
+  for (auto& one : streams) one = for_names(at["web"], SOCK_STREAM, "10.88.0.1", false);
+  say(streams.back(), big_endian(24, 2) + question);
+  const unique_fd asked{::accept(listener.get(), nullptr, nullptr)};
+  ASSERT_TRUE(asked);
+  say(asked, big_endian(1024, 2) + answer_to(hear(asked, 26).substr(2)));
+  EXPECT_EQ(hear(streams.back(), 1026), big_endian(1024, 2) + answer_to(question));
+}
+
+TEST_F(neighbours, the_host_is_not_on_the_vlans_of_its_vms) {
+  pb::Command c;
+  c.mutable_network_create()->set_name("dmz");
+  c.mutable_network_create()->set_bridge("br0/20");
+  ASSERT_EQ(f.run(c).error(), 0U);
+  const vlan dmz{"br0", 20};
+  on("host", "ip link add br0 type bridge; ip link set br0 up; ip addr add 10.1.0.1/24 dev br0");
+  plug("other", dmz.link());  // not every kernel has VLANs
+  boot("web", "dmz");
+  on("web", "ip addr add 10.20.0.2/24 dev eth0; ip route add 10.1.0.1 dev eth0");
+  on("other", "ip addr add 10.20.0.3/24 dev eth0; ip route add 10.1.0.1 dev eth0");
+  on("host",
+     "ip route add default dev br0; echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter >/dev/null");
+  start();
+  hears("web", "other", "10.20.0.3", "host", "10.1.0.1");
+  hears("other", "web", "10.20.0.2", "host", "10.1.0.1");
+  kept.reset();
+  on("host", "nft flush chain bridge blixard here");
+  hears("web", "host", "10.1.0.1");  // it is that chain which keeps them out
+}
+
+TEST_F(neighbours, no_vm_reaches_what_a_cloud_has_for_its_own_machines) {
+  on("host", "ip link add br0 type bridge; ip link set br0 up");
+  plug("cloud", "up0");
+  on("host", "ip link set up0 master br0");
+  give("cloud", "eth0", 1, 1);
+  give("host", "br0", 1, 2);
+  on("host", "ip route add default via 10.1.0.1; ip route add default via fd00:1::1");
+  on("cloud",
+     "ip addr add 169.254.169.254/32 dev eth0; ip addr add fd00:ec2::254/128 dev eth0 nodad");
+  boot("routed");
+  boot("bridged", "bridge:br0");
+  give("bridged", "eth0", 1, 3);
+  start();
+  for (const char* name : {"routed", "bridged"}) {
+    hears(name, "cloud", "10.1.0.1", "cloud", "169.254.169.254");
+    hears(name, "cloud", "fd00:1::1", "cloud", "fd00:ec2::254");
+  }
+  hears("host", "cloud", "169.254.169.254");
+  hears("host", "cloud", "fd00:ec2::254");
+}
+
+TEST_F(neighbours, connections_that_are_refused_by_ipv6_are_counted) {
+  boot("web");
+  start();
+  hears("web", "host", "fdc2:53d6:5d45::a4d:ff01");
+  kept.reset();
+  here.connections_max = 10;
+  const auto table = plan_for(picture{f.sm.for_hosts()}, here).filter;
+  at["host"].in([&] { EXPECT_EQ(run_tool({find_tool("nft"), "-f", "-"}, table).output, ""); });
+  const mouth web{at["web"], "::"};
+  for (std::uint16_t port = 6000; port < 6020; ++port)
+    web.say("x", "fdc2:53d6:5d45::a4d:ff01", port);
+  eventually("half of the share is for IPv6", [&] { return at["host"].in(refused_flows) == 15; });
+}
+
+}  // namespace
+}  // namespace blixard::network

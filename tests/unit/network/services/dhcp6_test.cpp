@@ -1,0 +1,77 @@
+// DHCPv6: a VM hears its own address, whatever it asks.
+#include "runtime/network/services/dhcp6.hpp"
+
+#include <gmock/gmock.h>
+
+#include <random>
+
+namespace blixard::network {
+namespace {
+
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+const ipv6 mine = *parse_ipv6("fd12::a4d:5");
+const std::string bytes{reinterpret_cast<const char*>(mine.data()), mine.size()};
+const std::string client{"\0\x01\0\x02me", 6};
+const std::string addresses = std::string{"\0\x03\0\x0c", 4} + "abcd" + std::string(8, '\0');
+
+std::string dhcp6_question(char kind, const std::string& options) {
+  return kind + ("xyz" + options);
+}
+
+TEST(dhcp6, offers_and_confirms_the_address_of_the_vm) {
+  const auto offered = dhcp6_answer(dhcp6_question(1, client + addresses), mine);
+  EXPECT_EQ(offered.substr(0, 4), "\x02xyz");
+  EXPECT_THAT(offered, HasSubstr(client));
+  EXPECT_THAT(offered, HasSubstr(std::string{"\0\x03\0\x28", 4} + "abcd"));
+  EXPECT_THAT(offered, HasSubstr(std::string{"\0\x05\0\x18", 4} + bytes));
+  const auto server = offered.substr(4 + client.size(), 14);
+  const auto given = dhcp6_answer(dhcp6_question(3, client + server + addresses), mine);
+  EXPECT_EQ(given.substr(0, 4), "\x07xyz");
+  EXPECT_THAT(given, HasSubstr(bytes));
+  const std::string at_once{"\0\x0e\0\0", 4};
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(1, client + at_once + addresses), mine)[0], 7);
+}
+
+TEST(dhcp6, an_address_of_another_link_is_none_here) {
+  const std::string fine{"\0\x0d\0\x02\0\0", 6};
+  const std::string elsewhere{"\0\x0d\0\x02\0\x04", 6};
+  EXPECT_THAT(dhcp6_answer(dhcp6_question(4, client + addresses + bytes), mine), HasSubstr(fine));
+  EXPECT_THAT(dhcp6_answer(dhcp6_question(4, client + addresses), mine), HasSubstr(elsewhere));
+}
+
+TEST(dhcp6, who_is_not_asked_is_silent) {
+  const std::string other_server{"\0\x02\0\x02us", 6};
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(3, client + other_server + addresses), mine), "");
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(1, addresses), mine), "") << "from nobody";
+  EXPECT_EQ(dhcp6_answer(dhcp6_question(7, client), mine), "") << "an answer";
+  EXPECT_THAT(dhcp6_answer(dhcp6_question(11, ""), mine), Not(HasSubstr(bytes)));
+}
+
+TEST(dhcp6, survives_garbage) {
+  std::mt19937 random{7};
+  const auto good = dhcp6_question(1, client + addresses);
+  for (int i = 0; i < 20'000; ++i) {
+    auto bad = good.substr(0, random() % (good.size() + 1));
+    if (!bad.empty()) bad[random() % bad.size()] = static_cast<char>(random());
+    (void)dhcp6_answer(bad, mine);
+  }
+}
+
+TEST(router_word, is_whole) {
+  const auto word = router_word("abcdef", 1440);
+  EXPECT_EQ(word.size(), 32U);
+  EXPECT_THAT(word, HasSubstr("\x01\x01"
+                              "abcdef"));
+  EXPECT_EQ(word.substr(30), "\x05\xa0");
+  EXPECT_NE(word.substr(6, 2), std::string(2, '\0')) << "a way to everywhere";
+  const auto only = router_word("abcdef", 1440, subnet6{.first = mine, .bits = 120});
+  EXPECT_EQ(only.size(), 56U);
+  EXPECT_EQ(only.substr(6, 2), std::string(2, '\0')) << "no way to the outside";
+  EXPECT_THAT(only, HasSubstr("\x18\x03\x78"));
+  EXPECT_EQ(only.substr(40), bytes);
+}
+
+}  // namespace
+}  // namespace blixard::network

@@ -1,0 +1,117 @@
+// DHCP: a VM hears its own address, whatever it asks, and nobody else hears anything.
+#include "runtime/network/services/dhcp.hpp"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+namespace blixard::network {
+namespace {
+
+const std::string mac{"\x02\xbb\x0a\x4d\x00\x05", 6};
+
+lease one() {
+  return {.mac = mac,
+          .address = *parse_ipv4("10.77.0.5"),
+          .subnet = *parse_subnet("10.77.0.0/16"),
+          .gateway = *parse_ipv4("10.77.0.1"),
+          .mtu = 1450,
+          .hostname = "web"};
+}
+
+/// A guest's packet with these options behind the message type.
+std::string dhcp_question(char type, const std::string& options = {},
+                          const std::string& from = mac) {
+  std::string out{"\x01\x01\x06\x00", 4};
+  out += "abcd" + std::string(20, '\0') + from + std::string(10 + 192, '\0') + "\x63\x82\x53\x63";
+  return out + std::string{"\x35\x01"} + type + options + "\xff";
+}
+
+/// The value of an option in an answer.
+std::string value_of(const std::string& answer, char code) {
+  for (std::size_t at = 240; at + 1 < answer.size() && answer[at] != '\xff';
+       at += 2 + static_cast<std::uint8_t>(answer[at + 1]))
+    if (answer[at] == code) return answer.substr(at + 2, static_cast<std::uint8_t>(answer[at + 1]));
+  return "none";
+}
+
+TEST(dhcp, offers_and_confirms_the_address_of_the_vm) {
+  const auto offered = dhcp_answer(dhcp_question(1), one());
+  EXPECT_EQ(value_of(offered, 53), "\x02");
+  EXPECT_EQ(offered.substr(4, 4), "abcd") << "the guest knows its answer by that";
+  EXPECT_EQ(offered.substr(16, 4), std::string("\x0a\x4d\x00\x05", 4));
+  EXPECT_EQ(value_of(offered, 1), std::string("\xff\xff\x00\x00", 4));
+  EXPECT_EQ(value_of(offered, 3), std::string("\x0a\x4d\x00\x01", 4));
+  EXPECT_EQ(value_of(offered, 12), "web");
+  EXPECT_EQ(value_of(offered, 26), "\x05\xaa");
+  const std::string wanted{"\x32\x04\x0a\x4d\x00\x05", 6};
+  EXPECT_EQ(value_of(dhcp_answer(dhcp_question(3, wanted), one()), 53), "\x05");
+}
+
+/// That of a guest which has the address already: its socket hears nothing else.
+std::string from_its_address(std::string packet) {
+  return packet.replace(12, 4, std::string{"\x0a\x4d\x00\x05", 4});
+}
+
+TEST(dhcp, a_guest_hears_the_answer_in_each_of_its_states) {
+  constexpr ipv4 everybody = 0xFFFFFFFF;
+  constexpr ipv4 own = 0x0a4d0005;
+  const auto goes_to = [](const std::string& asked) {
+    return dhcp_destination(asked, dhcp_answer(asked, one()));
+  };
+  EXPECT_EQ(goes_to(dhcp_question(1)), everybody);
+  EXPECT_EQ(goes_to(dhcp_question(3, std::string{"\x32\x04\x0a\x4d\x00\x05", 6})), everybody);
+  const auto renewal = from_its_address(dhcp_question(3));
+  EXPECT_EQ(goes_to(renewal), own);
+  EXPECT_EQ(value_of(dhcp_answer(renewal, one()), 53), "\x05");
+  EXPECT_EQ(dhcp_answer(renewal, one()).substr(12, 4), std::string("\x0a\x4d\x00\x05", 4));
+  const auto information = from_its_address(dhcp_question(8));
+  EXPECT_EQ(goes_to(information), own);
+  EXPECT_EQ(value_of(dhcp_answer(information, one()), 51), "none") << "it has no lease";
+  auto moved = dhcp_question(3);
+  moved.replace(12, 4, std::string{"\x0a\x4d\x00\x09", 4});
+  EXPECT_EQ(value_of(dhcp_answer(moved, one()), 53), "\x06");
+  EXPECT_EQ(goes_to(moved), everybody) << "it is to have another address";
+}
+
+TEST(dhcp, a_guest_hears_its_own_name_again) {
+  const std::string name{"\x3d\x03\xff\x01\x02", 5};
+  EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1, name), one()), 61),
+            std::string("\xff\x01\x02", 3));
+  EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1), one()), 61), "none");
+}
+
+TEST(dhcp, another_address_is_refused) {
+  const std::string wanted{"\x32\x04\x0a\x4d\x00\x06", 6};
+  const auto refused = dhcp_answer(dhcp_question(3, wanted), one());
+  EXPECT_EQ(value_of(refused, 53), "\x06");
+  EXPECT_EQ(refused.substr(16, 4), std::string(4, '\0'));
+}
+
+TEST(dhcp, who_is_not_asked_is_silent) {
+  EXPECT_EQ(dhcp_answer(dhcp_question(1, {}, "abcdef"), one()), "") << "another hardware address";
+  EXPECT_EQ(dhcp_answer(dhcp_question(7), one()), "") << "a release needs no answer";
+  const std::string other_server{"\x36\x04\x0a\x00\x00\x01", 6};
+  EXPECT_EQ(dhcp_answer(dhcp_question(3, other_server), one()), "");
+}
+
+TEST(dhcp, only_the_first_link_leads_outside) {
+  auto second = one();
+  second.is_first = false;
+  EXPECT_EQ(value_of(dhcp_answer(dhcp_question(1), second), 3), "none");
+}
+
+TEST(dhcp, garbage_has_no_answer_or_a_whole_one) {
+  std::mt19937 random{1};
+  const auto good = dhcp_question(3, std::string{"\x32\x04\x0a\x4d\x00\x05", 6});
+  for (int i = 0; i < 20'000; ++i) {
+    auto bad = good.substr(0, random() % (good.size() + 1));
+    for (auto n = random() % 4; n != 0 && !bad.empty(); --n)
+      bad[random() % bad.size()] = static_cast<char>(random());
+    const auto answer = dhcp_answer(bad, one());
+    ASSERT_TRUE(answer.empty() || answer.size() >= 300);
+  }
+}
+
+}  // namespace
+}  // namespace blixard::network

@@ -1,0 +1,160 @@
+// Health checks in the state: which are taken, what reports make of a VM's health, who may.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "messages/domain/vm_health.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::from_text;
+
+struct checked_vm : ::testing::Test {
+  testing::fixture f;
+  const pb::Why unwell = words::because(words::make_reason(pb::Why::UNWELL, {3}),
+                                        words::make_reason(pb::Why::HTTP_STATUS, {80, 503}));
+
+  void SetUp() override {
+    for (const std::uint64_t id : {1, 2}) {
+      auto n = testing::fixture::node_of(id);
+      n.set_level(limits::level);
+      f.register_node(n);
+    }
+    ASSERT_EQ(does("cluster_level { level: 2 }"), "");
+    ASSERT_EQ(does("vm_create { spec { name: 'web' health { kind: HTTP port: 80 } } }"), "");
+  }
+  /// Why not.
+  std::string does(const std::string& text) {
+    return f.run(from_text<pb::Command>(text)).message();
+  }
+  std::string set(const std::string& check, const std::string& more = {}) {
+    return does("vm_set { name: 'web' spec { health { " + check + " } } } " + more);
+  }
+  [[nodiscard]] pb::Vm vm() const { return f.vm("web"); }
+  void says(pb::Phase phase, pb::Health health) {
+    auto one = f.one_of("web", phase);
+    one.set_health(health);
+    if (health == pb::HEALTH_UNWELL) *one.mutable_health_why() = unwell;
+    f.report(vm().node(), one);
+  }
+  void gives_up() {
+    auto one = f.one_of("web", pb::PHASE_FAILED);
+    one.set_gave_up(true);
+    testing::say(one, unwell);
+    f.report(vm().node(), one);
+  }
+  void is_placed_on(std::uint64_t node) { f.place(vm().id(), vm().generation(), node); }
+};
+
+TEST_F(checked_vm, has_defaults_and_keeps_what_vm_set_does_not_name) {
+  const auto check = [&] { return vm().spec().health().ShortDebugString(); };
+  EXPECT_EQ(check(),
+            "kind: HTTP port: 80 path: \"/\" interval_seconds: 10 timeout_seconds: 5 threshold: 3 "
+            "boot_seconds: 300");
+  EXPECT_EQ(set("threshold: 5"), "");
+  EXPECT_EQ(set("kind: AGENT"), "");
+  EXPECT_EQ(check(),
+            "kind: AGENT interval_seconds: 10 timeout_seconds: 5 threshold: 5 boot_seconds: 300");
+  EXPECT_EQ(does("vm_set { name: 'web' fields: 27 }"), "");
+  EXPECT_FALSE(vm().spec().has_health());
+  EXPECT_EQ(set("threshold: 5"), "the VM has no health check");
+}
+
+TEST_F(checked_vm, refuses_a_check_that_no_node_could_carry_out) {
+  const auto before = vm().spec().SerializeAsString();
+  for (const std::string& bad : std::vector<std::string>{
+           "kind: TCP", "kind: TCP port: 65536", "kind: HTTP port: 80 path: 'x'",
+           "kind: HTTP port: 80 path: '/a\\r\\nb'", "kind: EXEC", "kind: 9",
+           "kind: EXEC command: '" + std::string(2049, 'x') + "'", "interval_seconds: 3601",
+           "timeout_seconds: 301", "threshold: 101", "boot_seconds: 86401"})
+    EXPECT_NE(set(bad), "") << bad;
+  EXPECT_EQ(vm().spec().SerializeAsString(), before);
+  EXPECT_EQ(does("vm_create { spec { name: 'p' process { argv: 'x' } "
+                 "health { kind: EXEC command: 'true' } } }"),
+            "a process has no guest, and no agent that could check it");
+}
+
+TEST_F(checked_vm, takes_clients_only_while_it_is_well) {
+  EXPECT_FALSE(takes_clients(vm()));
+  says(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
+  EXPECT_FALSE(takes_clients(vm()) || runs_well(vm()));
+  says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
+  EXPECT_TRUE(takes_clients(vm()) && runs_well(vm()));
+  EXPECT_EQ(vm().events().rbegin()->text(), "is well");
+  f.node_down(vm().node());
+  EXPECT_EQ(vm().health(), pb::HEALTH_UNKNOWN);
+  EXPECT_FALSE(takes_clients(vm()));
+}
+
+TEST_F(checked_vm, stays_unwell_over_restarts_and_moves_until_it_is_well_or_stopped) {
+  says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
+  f.clock_ms = 5000;
+  gives_up();
+  f.clock_ms = 9000;
+  is_placed_on(2);
+  says(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
+  EXPECT_EQ(vm().health(), pb::HEALTH_UNWELL);
+  EXPECT_EQ(vm().health_ms(), 5000);
+  EXPECT_EQ(vm().health_reason(), "unwell after 3 failed checks: port 80 answers with status 503");
+  says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
+  EXPECT_EQ(vm().health_reason(), "");
+  says(pb::PHASE_RUNNING, pb::HEALTH_UNWELL);
+  f.act("web", pb::VM_STOP);
+  says(pb::PHASE_STOPPED, pb::HEALTH_UNKNOWN);
+  EXPECT_EQ(vm().health(), pb::HEALTH_UNKNOWN);
+}
+
+TEST_F(checked_vm, is_forgiven_only_for_the_time_in_which_it_was_well) {
+  gives_up();
+  is_placed_on(2);
+  says(pb::PHASE_RUNNING, pb::HEALTH_STARTING);
+  f.clock_ms += 400'000;
+  gives_up();
+  EXPECT_EQ(vm().give_ups(), 2U);
+  is_placed_on(1);
+  says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
+  f.clock_ms += 400'000;
+  gives_up();
+  EXPECT_EQ(vm().give_ups(), 1U);
+}
+
+TEST_F(checked_vm, keeps_its_clients_with_another_check_but_not_the_former_verdict) {
+  says(pb::PHASE_RUNNING, pb::HEALTH_WELL);
+  auto late = f.one_of("web", pb::PHASE_RUNNING);
+  late.set_health(pb::HEALTH_WELL);
+  ASSERT_EQ(set("interval_seconds: 1"), "");
+  EXPECT_TRUE(runs_well(vm()));
+  ASSERT_EQ(set("kind: TCP port: 22"), "");
+  f.report(vm().node(), late);
+  EXPECT_FALSE(runs_well(vm()));
+  EXPECT_TRUE(takes_clients(vm()));
+}
+
+TEST_F(checked_vm, is_entered_by_its_operators_and_a_process_is_checked_by_admins) {
+  ASSERT_EQ(does("vm_create { spec { name: 'p' process { argv: 'x' } } }"), "");
+  for (const char* grant : {"name: 'olga' tenant: 'default' role: ROLE_OPERATOR",
+                            "name: 'vic' tenant: 'default' role: ROLE_VIEWER",
+                            "name: 'sam' tenant: 'shop' role: ROLE_ADMIN", "name: '*'"})
+    ASSERT_EQ(does(std::string{"access_set { "} + grant + " } who { node: 1 }"), "");
+  for (const std::string query : {"guest_exec", "guest_file"}) {
+    const auto code_for = [&](const std::string& name) {
+      const auto q = from_text<pb::Query>(query + " { name: 'web' } who { name: '" + name + "' }");
+      return f.sm.refusal_of(q, needs::console_write).value_or(make_error(errc::ok, {})).code;
+    };
+    EXPECT_EQ(code_for("olga"), errc::ok);
+    EXPECT_EQ(code_for("vic"), errc::permission_denied);
+    EXPECT_EQ(code_for("sam"), errc::not_found);
+  }
+  EXPECT_EQ(set("kind: TCP port: 22", "who { name: 'olga' }"), "");
+  for (const std::string check : {"kind: TCP port: 22", "path: '/other'"})
+    EXPECT_THAT(does("vm_set { name: 'p' spec { health { " + check + " } } } who { name: 'olga' }"),
+                ::testing::HasSubstr("--health of a process of the host"));
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,407 @@
+// Claims about copies of a VM's disks: who may change what, where they go, and where the VM starts.
+#include "runtime/state/core/replicas.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "messages/domain/removals.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/replica_placement.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::GiB;
+using ::testing::HasSubstr;
+using change = pb::CopiesChange;
+
+/// Three nodes whose programs know the rules of level 1; VM db of 1 GiB, on two of them.
+struct copies : ::testing::Test {
+  fixture f;
+  void SetUp() override {
+    for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(testing::tested_level());
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  void come(std::uint64_t id, std::uint64_t incarnation, std::uint64_t disk = 0,
+            const std::string& zone = {}) {
+    auto n = fixture::node_of(id);
+    n.set_incarnation(incarnation);
+    n.set_level(limits::level);
+    n.set_disk(disk == 0 ? id * 100 : disk);
+    n.mutable_capacity()->set_disk_bytes(100 * GiB);
+    if (!zone.empty()) {
+      auto& l = *n.add_labels();
+      l.set_key("zone");
+      l.set_value(zone);
+    }
+    const auto a = f.register_node(n);
+    ASSERT_EQ(code_of(a), errc::ok) << a.message();
+  }
+  pb::Vm create(std::uint64_t node, std::uint32_t wanted = 0) {
+    auto spec = fixture::spec_of("db");
+    spec.set_disk_bytes(GiB);
+    spec.set_backend(pb::BACKEND_QEMU);
+    spec.set_copies(wanted);
+    auto c = fixture::create_command(spec, node);
+    c.mutable_vm_create()->set_uuid(std::string(uuid_bytes, 'u'));
+    c.mutable_vm_create()->set_disk_id(std::string(uuid_bytes, 'd'));
+    const auto a = f.run(c);
+    EXPECT_EQ(code_of(a), errc::ok) << a.message();
+    return a.vm();
+  }
+  errc say(change::What what, std::uint64_t copy = 0, int older = 0) {
+    const auto vm = f.vm("db");
+    pb::Command c;
+    auto& said = *c.mutable_copies_change();
+    said.set_vm(vm.id());
+    said.set_node(vm.node());
+    said.set_generation(vm.copies_generation() - static_cast<std::uint64_t>(older));
+    said.set_what(what);
+    said.set_copy(copy);
+    said.add_stamped(vm.node());
+    if (copy != 0) said.add_stamped(copy);
+    return code_of(f.run(c));
+  }
+  std::vector<std::uint64_t> nodes_with_copies() {
+    const auto vm = f.vm("db");
+    std::vector<std::uint64_t> out;
+    for (const auto& c : vm.disks(0).copies()) out.push_back(c.node());
+    return out;
+  }
+  std::vector<std::uint64_t> homes() { return homes_of(f.vm("db"), 1); }
+  std::uint64_t other() { return nodes_with_copies().back(); }
+  errc place() {
+    const auto vm = f.vm("db");
+    pb::Command c;
+    c.mutable_vm_place()->set_vm(vm.id());
+    c.mutable_vm_place()->set_generation(vm.generation());
+    return code_of(f.run(c));
+  }
+  pb::Vm start_with_loss() {
+    pb::Command c;
+    auto& action = *c.mutable_vm_action();
+    action.set_name("db");
+    action.set_action(pb::VM_START);
+    action.set_accept_loss(true);
+    const auto a = f.run(c);
+    EXPECT_EQ(code_of(a), errc::ok) << a.message();
+    return a.vm();
+  }
+  /// It runs on node 1 with a good copy on another one.
+  void run_with_two() {
+    create(1);
+    ASSERT_EQ(say(change::OPEN), errc::ok);
+    f.observe("db", pb::PHASE_RUNNING);
+    ASSERT_EQ(say(change::IN_SYNC, other()), errc::ok);
+  }
+};
+
+TEST_F(copies, a_disk_gets_a_second_one_that_is_out_until_it_is_brought_up) {
+  const auto vm = create(1);
+  ASSERT_EQ(vm.disks(0).copies_size(), 2);
+  EXPECT_EQ(vm.disks(0).copies(1).state(), pb::Disk::COPY_OUT);
+  EXPECT_THAT(homes(), ElementsAre(1));
+}
+
+TEST_F(copies, as_many_as_there_are_nodes_with_room) {
+  create(1, 3);
+  EXPECT_THAT(nodes_with_copies(), ::testing::UnorderedElementsAre(1, 2, 3));
+}
+
+TEST_F(copies, one_where_that_is_wanted) {
+  create(1, 1);
+  EXPECT_THAT(nodes_with_copies(), ElementsAre(1));
+}
+
+TEST_F(copies, go_to_another_zone_where_there_is_one) {
+  come(1, 2, 0, "a");
+  come(2, 2, 0, "a");
+  come(3, 2, 0, "b");
+  create(1);
+  EXPECT_EQ(other(), 3u);
+}
+
+TEST_F(copies, take_disk_space_of_their_node_and_nothing_else) {
+  create(1);
+  const auto in = f.sm.inventory();
+  EXPECT_EQ(in->find(node_id{other()})->allocated, (resources{0, 0, GiB}));
+  pb::Command c;
+  auto& action = *c.mutable_vm_action();
+  action.set_name("db");
+  action.set_action(pb::VM_DELETE);
+  action.set_force(true);
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  const auto vm = f.vm("db");
+  pb::Command gone;
+  auto& report = *gone.mutable_vm_report();
+  report.set_node(1);
+  auto& one = *report.add_vms();
+  one.set_vm(vm.id());
+  one.set_generation(vm.generation());
+  one.set_phase(pb::PHASE_DELETING);
+  one.set_gone(true);
+  ASSERT_EQ(code_of(f.run(gone)), errc::ok);
+  EXPECT_EQ(f.sm.inventory()->sums.allocated, resources{});
+}
+
+TEST_F(copies, an_older_generation_changes_nothing) {
+  create(1);
+  ASSERT_EQ(say(change::OPEN), errc::ok);
+  EXPECT_EQ(say(change::IN_SYNC, other(), 1), errc::conflict);
+  EXPECT_THAT(homes(), ElementsAre(1));
+}
+
+TEST_F(copies, the_last_good_one_stays) {
+  if (testing::tested_level() >= doubt_level) GTEST_SKIP() << "there the copies are compared";
+  create(1);
+  EXPECT_EQ(say(change::OUT, 1), errc::invalid_state);
+}
+
+TEST_F(copies, that_were_all_put_back_are_seen_before_the_newest_counts) {
+  if (testing::tested_level() < doubt_level) GTEST_SKIP() << "there the VM never starts again";
+  run_with_two();
+  const auto there = other();
+  ASSERT_EQ(say(change::OUT, there), errc::ok);
+  ASSERT_EQ(say(change::OUT, 1), errc::ok) << "the file there is older, too";
+  auto vm = f.vm("db");
+  EXPECT_EQ(vm.node(), 0U);
+  EXPECT_THAT(vm.reason(),
+              HasSubstr(testing::worded("restored from backups?", "put back from backups?")));
+  EXPECT_EQ(homes().size(), 2U) << "any of them may be the newest";
+  f.node_down(there);
+  EXPECT_EQ(place(), errc::unplaceable);
+  vm = f.vm("db");
+  EXPECT_THAT(vm.reason(),
+              HasSubstr(testing::worded("must be checked first", "has to be seen first")));
+  EXPECT_THAT(vm.fix(), HasSubstr("`vm start db --accept-loss`"));
+  come(there, 2);
+  ASSERT_EQ(place(), errc::ok);
+  const auto node = f.vm("db").node();
+  ASSERT_EQ(say(change::OPEN), errc::ok);
+  EXPECT_THAT(homes(), ElementsAre(node)) << "it started there, and the other one is compared";
+}
+
+TEST_F(copies, after_an_unclean_end_only_the_one_it_starts_from_is_good) {
+  run_with_two();
+  ASSERT_EQ(homes().size(), 2u);
+  ASSERT_EQ(say(change::OPEN), errc::ok);  // a next start, and nobody has said "close"
+  EXPECT_THAT(homes(), ElementsAre(1));
+}
+
+TEST_F(copies, after_an_orderly_end_all_stay_good) {
+  run_with_two();
+  ASSERT_EQ(say(change::CLOSE), errc::ok);
+  ASSERT_EQ(say(change::OPEN), errc::ok);
+  EXPECT_EQ(homes().size(), 2u);
+}
+
+TEST_F(copies, a_vm_whose_node_is_down_goes_where_a_good_one_is) {
+  run_with_two();
+  const auto there = other();
+  f.node_down(1);
+  const auto vm = f.vm("db");
+  EXPECT_EQ(vm.node(), 0u);
+  EXPECT_THAT(vm.reason(), HasSubstr("waits for another node"));
+  ASSERT_EQ(place(), errc::ok);
+  EXPECT_EQ(f.vm("db").node(), there);
+}
+
+TEST_F(copies, a_vm_waits_for_the_node_of_the_only_good_one) {
+  run_with_two();
+  ASSERT_EQ(say(change::OUT, other()), errc::ok);
+  f.node_down(1);
+  const auto vm = f.vm("db");
+  EXPECT_THAT(vm.reason(), HasSubstr("its disk is on node 1, which is down"));
+  EXPECT_EQ(place(), errc::unplaceable);
+}
+
+TEST_F(copies, its_owner_may_go_on_from_the_newest_older_one) {
+  run_with_two();
+  const auto there = other();
+  ASSERT_EQ(say(change::OUT, there), errc::ok);
+  f.node_down(1);
+  const auto vm = start_with_loss();
+  EXPECT_EQ(vm.node(), there);
+  EXPECT_EQ(vm.disks(0).id(), std::string(uuid_bytes, 'd')) << "no new, empty disk";
+}
+
+TEST_F(copies, one_that_was_being_rewritten_is_never_started_from) {
+  run_with_two();
+  const auto there = other();
+  ASSERT_EQ(say(change::OUT, there), errc::ok);
+  ASSERT_EQ(say(change::REWRITE, there), errc::ok);
+  f.node_down(1);
+  EXPECT_NE(start_with_loss().disks(0).id(), std::string(uuid_bytes, 'd')) << "an empty disk";
+}
+
+TEST_F(copies, are_out_on_a_node_that_comes_back_with_another_data_directory) {
+  run_with_two();
+  const auto there = other();
+  f.node_down(there);
+  come(there, 2, 4711);
+  EXPECT_THAT(homes(), ElementsAre(1));
+}
+
+TEST_F(copies, the_leader_asks_for_another_one_when_one_stays_away) {
+  run_with_two();
+  const auto lost = other();
+  ASSERT_EQ(say(change::OUT, lost), errc::ok);
+  f.node_down(lost);
+  const auto now = f.vm("db").disks(0).copies(1).since_ms();
+  EXPECT_FALSE(copies_wanted(*f.sm.inventory(), f.vm("db"), now + 999, 1000));
+  const auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), now + 1000, 1000);
+  ASSERT_TRUE(request);
+  pb::Command c;
+  *c.mutable_copy_place() = *request;
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_THAT(nodes_with_copies(), ElementsAre(1, lost == 2 ? 3 : 2));
+}
+
+TEST_F(copies, what_a_node_is_to_delete_of_one_is_no_newer_than_its_end) {
+  run_with_two();
+  const auto node = other();
+  const auto place = [&](std::uint64_t add, std::uint64_t drop) {
+    pb::Command c;
+    c.mutable_copy_place()->set_vm(f.vm("db").id());
+    c.mutable_copy_place()->set_generation(f.vm("db").copies_generation());
+    c.mutable_copy_place()->set_add(add);
+    c.mutable_copy_place()->set_drop(drop);
+    return code_of(f.run(c));
+  };
+  ASSERT_EQ(place(0, node), errc::ok);
+  const auto removals = f.sm.node(node_id{node})->removals();
+  ASSERT_EQ(removals.size(), 1);
+  EXPECT_EQ(files_of_removal(removals[0]), f.vm("db").disks(0).id());
+  const auto newest = newest_of_removal(removals[0]);
+  EXPECT_EQ(newest, f.vm("db").copies_generation());
+  ASSERT_EQ(place(node, 0), errc::ok);
+  EXPECT_TRUE(f.sm.node(node_id{node})->removals().empty()) << "it has another one now";
+  ASSERT_EQ(say(change::IN_SYNC, node), errc::ok);
+  EXPECT_GT(copy_on(f.vm("db"), node_id{node})->stamp(), newest);
+}
+
+TEST_F(copies, a_move_makes_one_there_ends_the_vm_and_starts_it_there) {
+  run_with_two();
+  const std::uint64_t to = other() == 2 ? 3 : 2;
+  pb::Command c;
+  c.mutable_vm_move()->set_name("db");
+  c.mutable_vm_move()->set_to(to);
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_FALSE(is_leaving(f.vm("db"))) << "it runs on until its disk is there";
+  ASSERT_EQ(say(change::IN_SYNC, to), errc::ok);
+  ASSERT_TRUE(is_leaving(f.vm("db")));
+  f.observe("db", pb::PHASE_STOPPED);
+  const auto vm = f.vm("db");
+  EXPECT_EQ(vm.node(), to);
+  EXPECT_EQ(vm.phase(), pb::PHASE_SCHEDULED);
+  EXPECT_EQ(vm.move_to(), 0u);
+  f.observe("db", pb::PHASE_RUNNING);
+  const auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  ASSERT_TRUE(request) << "three copies are one too many";
+  EXPECT_EQ(request->drop(), 1u) << "the one that it has left";
+}
+
+TEST_F(copies, a_vm_with_one_is_restarted_to_make_another_and_has_one_again) {
+  create(1, 1);
+  f.observe("db", pb::PHASE_RUNNING);
+  const auto before = f.vm("db");
+  EXPECT_FALSE(is_copied(before));
+  pb::Command c;
+  c.mutable_vm_move()->set_name("db");
+  c.mutable_vm_move()->set_to(3);
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_EQ(f.vm("db").restarts(), before.restarts() + 1);
+  EXPECT_GT(f.vm("db").generation(), before.generation());
+  EXPECT_TRUE(is_copied(f.vm("db")));
+  ASSERT_EQ(say(change::OPEN), errc::ok);
+  f.observe("db", pb::PHASE_RUNNING);
+  ASSERT_EQ(say(change::IN_SYNC, 3), errc::ok);
+  ASSERT_EQ(say(change::CLOSE), errc::ok);
+  f.observe("db", pb::PHASE_STOPPED);
+  ASSERT_EQ(f.vm("db").node(), 3u);
+  ASSERT_EQ(say(change::OPEN), errc::ok);
+  f.observe("db", pb::PHASE_RUNNING);
+  auto request = copies_wanted(*f.sm.inventory(), f.vm("db"), 0, 1000);
+  ASSERT_TRUE(request);
+  EXPECT_EQ(request->drop(), 1u);
+  pb::Command drop;
+  *drop.mutable_copy_place() = *request;
+  ASSERT_EQ(code_of(f.run(drop)), errc::ok);
+  EXPECT_THAT(nodes_with_copies(), ElementsAre(3));
+  EXPECT_FALSE(is_copied(f.vm("db")));
+}
+
+TEST_F(copies, a_stopped_vm_whose_disk_is_on_one_node_says_why_it_stays) {
+  create(1, 1);
+  f.observe("db", pb::PHASE_RUNNING);
+  ASSERT_EQ(code_of(f.act("db", pb::VM_STOP)), errc::ok);
+  f.observe("db", pb::PHASE_STOPPED);
+  pb::Command c;
+  c.mutable_vm_move()->set_name("db");
+  c.mutable_vm_move()->set_to(3);
+  const auto refused = f.run(c);
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_EQ(refused.message(), "VM 'db' is stopped, with all of its disk only on node 1");
+}
+
+TEST_F(copies, none_is_made_where_an_older_one_may_be_set_aside) {
+  create(1);
+  auto vm = f.vm("db");
+  const auto third = 2 + 3 - other();
+  vm.add_traces(third);
+  pb::Command c;
+  auto& told = *c.mutable_node_files();
+  told.set_node(third);
+  told.set_incarnation(1);
+  for (std::size_t i = 0; i + 1 < limits::kept_files_max; ++i)
+    told.add_kept()->set_id(std::string(uuid_bytes, 'k'));
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{third});
+  told.add_kept()->set_id(std::string(uuid_bytes, 'k'));
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_EQ(node_for_copy(*f.sm.inventory(), vm), node_id{}) << "the list may leave it out";
+}
+
+TEST_F(copies, need_the_default_guest_only_where_their_vm_boots_it) {
+  auto vm = create(1, 1);
+  for (const std::uint64_t id : {2, 3}) {
+    auto n = *f.sm.inventory()->find(node_id{id})->facts;
+    n.set_incarnation(2);
+    n.set_guest_missing("/g");
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+  }
+  const auto has_place = [&] { return static_cast<bool>(node_for_copy(*f.sm.inventory(), vm)); };
+  EXPECT_FALSE(has_place());
+  vm.mutable_spec()->set_image("debian");
+  EXPECT_EQ(has_place(), testing::tested_level() >= 2);
+  vm.mutable_spec()->clear_image();
+  vm.mutable_spec()->clear_name();
+  EXPECT_EQ(has_place(), testing::tested_level() >= 2) << "a disk that no VM has";
+}
+
+TEST(copies_in_doubt, may_be_the_newest_but_for_one_that_a_move_had_only_begun) {
+  for (const std::uint32_t wanted : {1, 2}) {
+    pb::Vm vm;
+    vm.mutable_spec()->set_copies(wanted);
+    auto& disk = *vm.add_disks();
+    for (const auto state : {pb::Disk::COPY_IN_SYNC, pb::Disk::COPY_REWRITTEN}) {
+      auto& c = *disk.add_copies();
+      c.set_node(static_cast<std::uint64_t>(disk.copies_size()));
+      c.set_state(state);
+    }
+    doubt_copies(vm, 7);
+    EXPECT_TRUE(is_good_on(vm, node_id{1}));
+    EXPECT_EQ(is_good_on(vm, node_id{2}), wanted == 2);
+  }
+}
+
+}  // namespace
+}  // namespace blixard::state

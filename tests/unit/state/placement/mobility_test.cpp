@@ -1,0 +1,155 @@
+// Claims about the processor and the machine that a VM gets, and about where it can move live.
+#include "runtime/state/placement/mobility.hpp"
+
+#include <gmock/gmock.h>
+
+#include <string>
+#include <vector>
+
+#include "runtime/state/placement/replica_placement.hpp"
+#include "tests/unit/state/live_cluster.hpp"
+
+namespace blixard::state::testing {
+namespace {
+
+struct mixed_cluster : live_cluster {
+  std::string machine(const std::string& name) const {
+    const auto m = f.vm(name).machine();
+    return m.cpu() + " " + std::to_string(m.address_bits()) + " " + m.type();
+  }
+  pb::Answer set_cpu(const std::string& name, const std::string& cpu) {
+    return give("vm_set { name: '" + name + "' spec { cpu: '" + cpu + "' } fields: 29 }");
+  }
+  std::uint64_t target_of(const std::string& name) const {
+    return plan_of_move(*f.sm.inventory(), f.vm(name), {.listed_max = 1}).node();
+  }
+};
+
+TEST_F(mixed_cluster, a_vm_gets_the_best_that_all_nodes_of_its_kind_have) {
+  come(1);
+  come(2, old_host);
+  come(3, emulating_host);
+  come(4, new_host + " labels { key: 'age' value: 'new' }");
+  f.node_down(2);
+  runs("web", 1);
+  EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2") << "also a node that is away counts";
+  runs("slow", 3);
+  EXPECT_EQ(machine("slow"), "Nehalem 40 pc-q35-7.2");
+  runs("picky", 4, "placement { constraints { key: 'age' value: 'new' } }");
+  EXPECT_EQ(machine("picky"), "Skylake 46 pc-q35-9.2") << "it never runs on the others";
+  runs("bare", 1, "cpu: 'host'");
+  EXPECT_EQ(machine("bare"), " 0 pc-q35-7.2");
+  runs("named", 1, "cpu: 'Skylake'");
+  EXPECT_EQ(machine("named"), "Skylake 46 pc-q35-9.2");
+}
+
+TEST_F(mixed_cluster, a_vm_keeps_what_it_has_until_it_starts_on_a_node_without_it) {
+  come(1);
+  runs("web", 1);
+  come(2, old_host);
+  f.act("web", pb::VM_STOP);
+  f.observe("web", pb::PHASE_STOPPED);
+  f.act("web", pb::VM_START);
+  ASSERT_EQ(f.vm("web").node(), 1U);
+  EXPECT_EQ(machine("web"), "Skylake 46 pc-q35-9.2");
+  f.node_down(1);
+  f.place(f.vm("web").id(), f.vm("web").generation(), 2);
+  EXPECT_EQ(machine("web"), "Haswell 39 pc-q35-7.2");
+  EXPECT_EQ(f.vm("web").events().rbegin()->text(),
+            "gets CPU model Haswell and machine type pc-q35-7.2: node 2 lacks what it had");
+}
+
+TEST_F(mixed_cluster, a_vm_of_an_earlier_release_keeps_its_cpu_until_somebody_says_so) {
+  auto n = fixture::node_of(1);
+  n.MergeFrom(from_text<pb::Node>(new_host));
+  n.set_disk(1);
+  f.register_node(n);
+  f.create("old", 1);
+  come(1);
+  come(2);
+  f.node_down(1, 2);
+  f.place(f.vm("old").id(), f.vm("old").generation(), 2);
+  ASSERT_EQ(f.vm("old").node(), 2U);
+  EXPECT_FALSE(f.vm("old").has_machine());
+  comes_up("old");
+  ASSERT_EQ(set_cpu("old", "").message(), "");
+  EXPECT_EQ(machine("old"), "Skylake 46 pc-q35-9.2");
+  EXPECT_EQ(words::say(why_not_live(f.vm("old"), f.node(2), f.node(1), limits::level)),
+            "it has the CPU of its host until its next start");
+}
+
+TEST_F(mixed_cluster, a_named_model_is_a_requirement) {
+  come(1, old_host);
+  const auto refused = f.create(from_text<pb::VmSpec>("name: 'web' cpu: 'Skylake'"));
+  EXPECT_EQ(code_of(refused), errc::unplaceable);
+  EXPECT_EQ(refused.hint(), "ask for --cpu Haswell instead, which node 1 has");
+  runs("web", 1);
+  EXPECT_EQ(set_cpu("web", "Skylake").message(),
+            "node 1 lacks CPU model Skylake (its best is Haswell)");
+  EXPECT_EQ(set_cpu("web", "max,+x").message(), "'max,+x' is no CPU model");
+  EXPECT_EQ(set_cpu("web", "Nehalem").vm().machine().cpu(), "Nehalem");
+  EXPECT_EQ(
+      f.create(from_text<pb::VmSpec>("name: 'p' cpu: 'host' process { argv: 'x' }")).message(),
+      "a process has the CPU of its host");
+}
+
+TEST_F(mixed_cluster, a_move_prefers_a_node_that_takes_the_vm_live) {
+  come(1);
+  come(2);
+  runs("web", 1, "placement { anti_affinity_group: 'g' soft: true }");
+  runs("ballast", 2, "vcpus: 4");
+  come(3, old_host);
+  EXPECT_EQ(target_of("web"), 2U) << "though node 3 has more room";
+  runs("twin", 2, "placement { anti_affinity_group: 'g' soft: true }");
+  EXPECT_EQ(target_of("web"), 3U) << "but not against its group";
+}
+
+TEST(why_not_live, names_the_node_and_the_reason) {
+  struct row {
+    std::string vm;  // what differs from one that can
+    std::string to;
+    std::string says;
+  };
+  const std::string can =
+      "phase: PHASE_RUNNING live: true nics {} "
+      "started_as { cpu: 'Haswell' address_bits: 39 type: 'pc-q35-7.2' }";
+  const std::vector<row> rows{
+      {"", old_host, ""},
+      {"phase: PHASE_PAUSED", old_host, ""},
+      {"started_as { type: 'microvm' }", new_host, ""},
+      {"backend: BACKEND_PROCESS", new_host, "it is a process, not a virtual machine"},
+      {"phase: PHASE_STARTING", new_host, "it does not run"},
+      {"spec { disk_bytes: 1 copies: 1 } disks { copies { node: 1 } }", new_host,
+       "its disk has only one copy"},
+      {"spec { ports { host: 80 guest: 80 } }", new_host,
+       "its ports are forwarded by QEMU, because node 1 has no network for VMs"},
+      {"", new_host + " reach: REACH_ALL", "node 1 has no network for VMs, and node 2 has one"},
+      {"", "", "node 2 does not offer QEMU"},
+      {"", emulating_host, "node 1 runs guests with kvm, and node 2 runs guests with tcg"},
+      {"", "accelerator: 'kvm' qemu { vendor: 'AMD' }",
+       "node 1 has a processor by Intel, and node 2 has a processor by AMD"},
+      {"started_as { cpu: 'Skylake' }", old_host, "node 2 lacks its CPU model Skylake"},
+      {"started_as { address_bits: 46 }", old_host,
+       "the processor of node 2 has 39 address bits, and the guest has 46"},
+      {"started_as { type: 'pc-q35-9.2' }", old_host,
+       "QEMU 7.2.0 on node 2 lacks its machine type pc-q35-9.2"},
+      {"started_as { type: 'microvm' }", old_host,
+       "its machine type needs the same QEMU on both nodes: node 1 has 9.2.0, and node 2 has "
+       "7.2.0"},
+  };
+  const auto from = from_text<pb::Node>("id: 1 " + new_host);
+  for (const auto& r : rows) {
+    auto vm = from_text<pb::Vm>(can);
+    vm.MergeFrom(from_text<pb::Vm>(r.vm));
+    const auto to = from_text<pb::Node>("id: 2 " + r.to);
+    EXPECT_EQ(words::say(why_not_live(vm, from, to, limits::level)), r.says);
+  }
+  auto vm = from_text<pb::Vm>(can);
+  EXPECT_EQ(words::say(why_not_live(vm, from, from, 1)),
+            "a member of the cluster has an older program");
+  vm.mutable_started_as()->clear_cpu();
+  EXPECT_EQ(words::say(why_not_live(vm, from, from, limits::level)), "it has the CPU of its host");
+}
+
+}  // namespace
+}  // namespace blixard::state::testing

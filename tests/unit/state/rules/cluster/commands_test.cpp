@@ -1,0 +1,149 @@
+// Claims about all commands that there are, whoever added them.
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <vector>
+
+#include "messages/byte_limits.hpp"
+#include "runtime/state/tables/table.hpp"
+#include "tests/unit/state/random_log.hpp"
+
+namespace blixard::state {
+namespace {
+
+using google::protobuf::FieldDescriptor;
+using testing::code_of;
+using testing::fixture;
+using testing::random_log;
+
+/// The commands that came with the release of each level: d13cc1e, f3ebe34. All others came
+/// with level 2. 150 raises the level.
+const std::array<std::vector<int>, 2> released{
+    {{10, 11, 12, 20, 21, 22, 23, 30, 31, 32, 34, 150},
+     {100, 101, 102, 103, 104, 105, 110, 111, 112, 113, 114, 151, 160,
+      161, 170, 180, 190, 191, 192, 193, 200, 201, 202, 203, 204}}};
+
+TEST(commands, each_has_a_rule_from_the_level_on_at_which_it_came) {
+  const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
+  for (int i = 0; i < all.field_count(); ++i) {
+    const auto& field = *all.field(i);
+    const auto* rule = rule_of_command(static_cast<std::uint32_t>(field.number()));
+    ASSERT_NE(rule, nullptr) << field.name();
+    ASSERT_NE(rule->run, nullptr) << field.name();
+    const auto knows_it = [&](const auto& numbers) {
+      return std::ranges::count(numbers, field.number()) == 1;
+    };
+    EXPECT_EQ(rule->level, std::ranges::find_if(released, knows_it) - released.begin())
+        << field.name() << ": members of a lower level do not know it";
+  }
+}
+
+/// For each command that asks for room, one that works where there is some.
+constexpr std::array storing{
+    R"(kv_put { key: "new" })",
+    R"(kv_cas { key: "old" expected: "" value: "more" })",
+    R"(vm_create { spec { name: "new" } })",
+    R"(vm_set { name: "old" spec { labels { key: "a" value: "b" } } })",
+    R"(disk_create { name: "data" bytes: 1048576 })",
+    R"(image_add { node: 1 image { name: "new" files {
+         hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" } } })",
+    R"(backup_return { task: 3 create { spec { name: "back" } } image { files {
+         hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1048576 format: "qcow2" } } })",
+    R"(network_create { name: "new" subnet: "10.88.0.0/24" })",
+    R"(network_set { network { name: "default" dns: "10.1.1.1" } fields: 4 })",
+    R"(policy_create { policy { name: "new" action: STOP zone: "UTC" } })",
+    R"(policy_set { policy { name: "old" vms: "old" } fields: 5 })",
+    R"(rule_create { name: "new" })"};
+
+TEST(commands, that_ask_for_room_are_refused_by_a_full_state_and_work_once_there_is_room) {
+  fixture f;
+  auto node = fixture::node_of(1);
+  node.set_level(limits::level);
+  f.register_node(node);
+  pb::Command raise;
+  raise.mutable_cluster_level()->set_level(testing::tested_level());
+  f.run(raise);
+  f.run(testing::from_text<pb::Command>(
+      "task_begin { task { kind: RESTORE tenant: 'default' node: 1 incarnation: 1 } }"));
+  f.create("old");
+  f.run(testing::from_text<pb::Command>(
+      "policy_create { policy { name: 'old' action: STOP zone: 'UTC' } }"));
+  f.put("old", "");
+  f.put("rest", "");
+  testing::fill(f.sm);
+  f.put("rest", std::string(limits::state_max_bytes - f.sm.size().bytes, 'r'));
+
+  const auto is_known = [](int op) {
+    return rule_of_command(static_cast<std::uint32_t>(op))->level <= testing::tested_level();
+  };
+  std::map<int, pb::Command> samples;
+  for (const char* text : storing) {
+    pb::Command c;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &c)) << text;
+    if (!is_known(c.op_case())) continue;
+    EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded) << text;
+    EXPECT_EQ(f.sm.size().bytes, limits::state_max_bytes) << text;
+    samples[c.op_case()] = c;
+  }
+  f.del("1000000");
+  for (const auto& [op, c] : samples) EXPECT_EQ(f.run(c).message(), "") << op;
+
+  const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
+  for (int i = 0; i < all.field_count(); ++i) {
+    const auto& op = *all.field(i);
+    EXPECT_EQ(samples.contains(op.number()),
+              is_known(op.number()) &&
+                  rule_of_command(static_cast<std::uint32_t>(op.number()))->room == room::asked)
+        << op.name();
+  }
+}
+
+/// A name, and a long text in one other place: as little as may be right.
+void write_long(google::protobuf::Message& m, random_log& random, const std::string& text) {
+  const auto& r = *m.GetReflection();
+  std::vector<const FieldDescriptor*> places;
+  for (int i = 0; i < m.GetDescriptor()->field_count(); ++i) {
+    const auto* f = m.GetDescriptor()->field(i);
+    const bool is_text = f->cpp_type() == FieldDescriptor::CPPTYPE_STRING;
+    if (is_text && f->name() == "name")
+      r.SetString(&m, f, "long" + std::to_string(random.below(1000)));
+    else if (is_text || f->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE)
+      places.push_back(f);
+  }
+  if (places.empty()) return;
+  const auto* f = places[random.below(places.size())];
+  if (f->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE)
+    write_long(f->is_repeated() ? *r.AddMessage(&m, f) : *r.MutableMessage(&m, f), random, text);
+  else if (f->is_repeated())
+    r.AddString(&m, f, text);
+  else
+    r.SetString(&m, f, text);
+}
+
+TEST(commands, that_store_what_clients_sent_store_nothing_in_a_state_that_is_full) {
+  random_log log(8000);
+  fixture f;
+  for (int i = 0; i < 1000; ++i) f.sm.apply(log.next(f.sm));
+  testing::fill(f.sm);
+  const std::string text(64 * limits::KiB, 'x');
+  const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
+  for (int i = 0; i < all.field_count(); ++i) {
+    const auto& op = *all.field(i);
+    const auto* rule = rule_of_command(static_cast<std::uint32_t>(op.number()));
+    const bool may_store = rule->from != proposer::node || rule->room == room::asked;
+    if (!may_store || op.cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) continue;
+    for (int times = 0; times < 300; ++times) {
+      pb::Command c;
+      write_long(*c.GetReflection()->MutableMessage(&c, &op), log, text);
+      (void)f.run(c);
+    }
+    EXPECT_LT(f.sm.size().bytes, limits::state_max_bytes + limits::MiB) << op.name();
+  }
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,261 @@
+// The cluster's own authority, and the hosts that it lets in.
+#include "runtime/state/rules/cluster/enrollment.hpp"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "runtime/state/core/level.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+
+class hosts : public ::testing::Test, public testing::fixture {
+ protected:
+  static constexpr std::int64_t hour_ms = 3'600'000;
+
+  void SetUp() override {
+    clock_ms = 1'800'000'000'000;  // 2027-01-15 08:00:00Z
+    ASSERT_EQ(enroll(1).message(), "");
+    pb::Command raise;
+    raise.mutable_cluster_level()->set_level(rights_level);
+    ASSERT_EQ(run(raise).message(), "");
+    auto first = authority("first");
+    first.mutable_authority_set()->set_node(1);
+    first.mutable_authority_set()->set_key(key('1'));
+    first.mutable_authority_set()->set_locks(true);
+    ASSERT_EQ(run(first).message(), "");
+  }
+
+  static std::string key(char c) { return std::string(32, c); }
+  [[nodiscard]] std::string noted(std::uint64_t id) const {
+    return sm.for_doors().noted_key(node_id{id});
+  }
+  pb::Answer enroll(std::uint64_t id, const std::string& says_key = {}) {
+    auto n = node_of(id);
+    n.set_level(limits::level);
+    n.set_key(says_key);
+    return register_node(n);
+  }
+  [[nodiscard]] pb::Command authority(const std::string& called) const {
+    pb::Command c;
+    auto& next = *c.mutable_authority_set()->mutable_authority();
+    next.set_name(next_authority(sm.for_doors().authorities));
+    next.set_certificate("certificate " + called);
+    next.set_key("secret " + called);
+    return c;
+  }
+  /// The id of a new invitation.
+  std::string invite(std::uint64_t host = 0, const std::string& name = {}) {
+    pb::Command c;
+    c.mutable_who()->set_node(1);
+    c.mutable_token_create()->set_hash(key(++drawn_));
+    c.mutable_token_create()->set_lasts_seconds(3600);
+    c.mutable_token_create()->set_host(host);
+    c.mutable_token_create()->set_name(name);
+    EXPECT_EQ(run(c).message(), "");
+    return token_id(key(drawn_));
+  }
+  /// What is asked beforehand is what apply says.
+  pb::Answer claim(const std::string& token, char with, std::uint64_t data_of = 0,
+                   const std::string& address = "10.0.0.9:7001") {
+    pb::Command c;
+    auto& wanted = *c.mutable_host_claim();
+    wanted.set_token(token);
+    wanted.set_key(key(with));
+    wanted.set_address(address);
+    wanted.set_data_of(data_of);
+    const auto foreseen = why_not_claimed(sm.for_doors(), wanted, clock_ms);
+    auto answer = run(c);
+    EXPECT_EQ(foreseen ? foreseen->message : "", answer.message());
+    return answer;
+  }
+  static std::uint64_t id_of(const pb::Answer& a) {
+    return a.tokens().items().empty() ? 0 : a.tokens().items(0).host();
+  }
+  void change(pb::ConfOp op, std::uint64_t id) {
+    pb::ConfChange c;
+    auto& one = *c.add_changes();
+    one.set_op(op);
+    one.set_node(id);
+    pb::NodeAddress who;
+    who.set_node(id);
+    who.set_address(node_of(id).address());
+    if (op != pb::CONF_REMOVE) c.set_context(who.SerializeAsString());
+    apply_bytes(c.SerializeAsString(), entry_kind::conf);
+  }
+  /// Node 2 is a member with the key '2'. Returns its invitation.
+  std::string add_second() {
+    auto word = invite();
+    EXPECT_EQ(id_of(claim(word, '2')), 2);
+    change(pb::CONF_LEARNER, 2);
+    EXPECT_EQ(enroll(2).message(), "");
+    return word;
+  }
+
+ private:
+  char drawn_ = 'a';
+};
+
+TEST_F(hosts, the_first_authority_notes_its_node_and_leaves_strangers_nothing) {
+  EXPECT_EQ(noted(1), key('1'));
+  pb::Who stranger;
+  stranger.set_name("mallory");
+  EXPECT_EQ(sm.rights_of(stranger).somewhere(), pb::ROLE_NONE);
+}
+
+TEST_F(hosts, the_same_word_with_the_same_key_gives_the_same_id_also_after_its_hour) {
+  const auto word = invite();
+  const auto first = claim(word, '2');
+  EXPECT_EQ(id_of(first), 2);
+  EXPECT_EQ(first.tokens().items(0).hash(), "");
+  clock_ms += 2 * hour_ms;
+  EXPECT_EQ(id_of(claim(word, '2')), 2);
+  EXPECT_EQ(id_of(claim(invite(), '3')), 3);
+}
+
+TEST_F(hosts, the_second_host_with_one_word_hears_when_and_from_where_it_was_used) {
+  const auto word = invite();
+  claim(word, '2');
+  const auto second = claim(word, 'x', 0, "10.0.0.8:7001");
+  EXPECT_EQ(code_of(second), errc::conflict);
+  EXPECT_EQ(second.message(),
+            "this invitation was used at 2027-01-15 08:00:00Z by the host at 10.0.0.9:7001, as "
+            "node 2");
+  EXPECT_EQ(noted(2), key('2'));
+}
+
+TEST_F(hosts, the_time_of_the_entry_says_whether_the_hour_is_over) {
+  const auto early = invite();
+  const auto late = invite();
+  clock_ms += hour_ms - 1;
+  EXPECT_EQ(id_of(claim(early, '2')), 2);
+  clock_ms += 1;
+  EXPECT_EQ(claim(late, '3').message(), "this invitation expired at 2027-01-15 09:00:00Z");
+}
+
+TEST_F(hosts, a_token_of_a_name_and_an_unknown_one_claim_nothing) {
+  EXPECT_EQ(code_of(claim(invite(0, "alice"), '2')), errc::unauthenticated);
+  EXPECT_EQ(code_of(claim("000000", '2')), errc::unauthenticated);
+}
+
+TEST_F(hosts, a_claim_that_never_starts_is_no_member_ends_after_a_day_and_keeps_its_id) {
+  const auto word = invite();
+  claim(word, '2');
+  EXPECT_EQ(sm.node(node_id{2}), nullptr);
+  EXPECT_TRUE(ended_claims(sm.for_doors(), clock_ms + claim_lasts_ms).empty());
+  clock_ms += claim_lasts_ms + 1;
+  EXPECT_EQ(ended_claims(sm.for_doors(), clock_ms), std::vector{word});
+  EXPECT_EQ(code_of(claim(word, '2')), errc::conflict);
+  pb::Command revoke;
+  revoke.mutable_who()->set_node(1);
+  revoke.set_token_revoke(word);
+  EXPECT_EQ(run(revoke).message(), "");
+  EXPECT_EQ(noted(2), "");
+  EXPECT_EQ(id_of(claim(invite(), '3')), 3);
+}
+
+TEST_F(hosts, a_new_id_is_beyond_all_nodes_and_none_that_an_invitation_is_for) {
+  change(pb::CONF_LEARNER, 7);
+  change(pb::CONF_REMOVE, 7);
+  const auto promised = invite(8);
+  invite(UINT64_MAX);
+  EXPECT_EQ(id_of(claim(invite(), 'a')), 9);
+  EXPECT_EQ(id_of(claim(promised, 'b')), 8);
+}
+
+TEST_F(hosts, a_member_has_the_key_of_its_claim_whatever_it_registers_with) {
+  add_second();
+  EXPECT_EQ(node(2).key(), key('2'));
+  EXPECT_EQ(enroll(2, key('x')).message(), "");
+  EXPECT_EQ(node(2).key(), key('2'));
+  EXPECT_EQ(enroll(5, key('x')).message(), "");
+  EXPECT_EQ(node(5).key(), "");
+}
+
+TEST_F(hosts, a_removed_host_comes_back_only_by_an_invitation_from_after_that) {
+  const auto word = add_second();
+  const auto unused = invite(2);
+  change(pb::CONF_REMOVE, 2);
+  EXPECT_EQ(noted(2), "");
+  EXPECT_EQ(code_of(claim(word, '2')), errc::unauthenticated);
+  EXPECT_EQ(code_of(claim(unused, '2')), errc::unauthenticated);
+  EXPECT_EQ(id_of(claim(invite(2), 'n')), 2);
+  EXPECT_EQ(noted(2), key('n'));
+  change(pb::CONF_LEARNER, 2);
+  EXPECT_EQ(node(2).key(), key('n'));
+}
+
+TEST_F(hosts, a_claim_for_a_member_replaces_its_key_at_once_and_for_good) {
+  const auto former = add_second();
+  const auto word = invite(2);
+  clock_ms -= 1000;  // another proposer's
+  EXPECT_EQ(id_of(claim(word, 'n', 2, node_of(2).address())), 2);
+  EXPECT_EQ(noted(2), key('n'));
+  EXPECT_EQ(code_of(claim(former, '2')), errc::unauthenticated);
+  change(pb::CONF_UPDATE, 2);
+  EXPECT_EQ(noted(2), key('n'));
+}
+
+TEST_F(hosts, the_data_or_the_address_of_a_node_takes_a_word_for_its_id) {
+  add_second();
+  const auto word = invite();
+  EXPECT_EQ(claim(word, 'n', 2).hint(), "an admin can: node invite --id 2");
+  EXPECT_EQ(claim(word, 'n', 0, "127.0.0.1:7002").message(),
+            "127.0.0.1:7002 is the address of node 2");
+  EXPECT_EQ(id_of(claim(word, 'n')), 3);
+}
+
+TEST_F(hosts, of_two_next_authorities_one_counts_and_only_the_newest_has_a_key) {
+  const auto other = authority("other");
+  EXPECT_EQ(run(authority("next")).message(), "");
+  EXPECT_EQ(code_of(run(other)), errc::conflict);
+  for (int i = 0; i < 40; ++i) EXPECT_EQ(run(authority(std::to_string(i))).message(), "");
+  std::vector<std::string> certificates;
+  std::string keys;
+  sm.for_doors().authorities.for_each([&](const authority_table::item& i) {
+    certificates.push_back(i.message->certificate());
+    keys += i.message->key();
+  });
+  EXPECT_EQ(certificates.size(), authorities_max);
+  EXPECT_EQ(certificates.front(), "certificate 8");
+  EXPECT_EQ(keys, "secret 39");
+  EXPECT_EQ(noted(1), key('1'));
+}
+
+TEST_F(hosts, a_backup_has_no_authority_and_loads) {
+  const auto whole = sm.view().encode({cluster_id{1}, {}});
+  const auto backup = sm.view().encode({cluster_id{1}, {}, true});
+  EXPECT_NE(whole.text().find("secret first"), std::string::npos);
+  EXPECT_EQ(backup.text().find("secret first"), std::string::npos);
+  machine loaded;
+  ASSERT_TRUE(loaded.load({backup.data(), backup.size()}));
+  EXPECT_TRUE(loaded.for_doors().authorities.empty());
+}
+
+TEST_F(hosts, a_restored_cluster_has_its_names_but_no_authority_key_or_invitation) {
+  add_second();
+  invite();
+  invite(0, "alice");
+  sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}});
+  EXPECT_TRUE(sm.for_doors().authorities.empty());
+  EXPECT_EQ(sm.for_doors().tokens.size(), 1);
+  EXPECT_EQ(sm.for_doors().names.size(), 1);
+  EXPECT_EQ(node(1).key() + node(2).key(), "");
+  EXPECT_EQ(sm.digest(), sm.digest_from_scratch());
+}
+
+TEST_F(hosts, a_recovered_cluster_keeps_its_authority_and_the_key_of_its_member) {
+  add_second();
+  sm.begin_cluster({.former = cluster_id{1}, .member = node_id{1}, .keeps_directory = true});
+  EXPECT_EQ(sm.for_doors().authorities.size(), 1);
+  EXPECT_EQ(noted(1), key('1'));
+  EXPECT_EQ(noted(2), "");
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,564 @@
+// May one host fail: what is foreseen, that it is what then happens, and in which order.
+#include "runtime/state/rules/cluster/forecast.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "runtime/consensus/controllers/place_command.hpp"
+#include "runtime/consensus/controllers/placement_controller.hpp"
+#include "runtime/consensus/member/start_order.hpp"
+#include "runtime/state/placement/feasibility.hpp"
+#include "runtime/state/rules/cluster/survey.hpp"
+#include "runtime/state/rules/vm/start_after.hpp"
+#include "tests/unit/state/helpers.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::from_text;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::UnorderedElementsAre;
+
+/// Nodes of today's level, and a leader that places VMs when it is told to.
+struct led_cluster : fixture {
+  /// One node for each number of vcpus; `zones`: a letter for each.
+  explicit led_cluster(const std::vector<std::uint64_t>& vcpus, const std::string& zones = {}) {
+    for (std::size_t i = 0; i < vcpus.size(); ++i)
+      join(i + 1, vcpus[i], zones.empty() ? "" : zones.substr(i, 1));
+    EXPECT_EQ(code_of(does("cluster_level { level: 2 }")), errc::ok);
+  }
+  void join(std::uint64_t id, std::uint64_t vcpus, const std::string& zone = {},
+            std::uint64_t incarnation = 1) {
+    auto n = node_of(id, vcpus, 1024 * testing::GiB);
+    n.set_level(limits::level);
+    n.set_incarnation(incarnation);
+    if (!zone.empty()) *n.add_labels() = from_text<pb::Label>("key: 'zone' value: '" + zone + "'");
+    EXPECT_EQ(code_of(register_node(n)), errc::ok);
+  }
+  pb::Answer does(const std::string& command) { return run(from_text<pb::Command>(command)); }
+  pb::Answer tries(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
+    return create(from_text<pb::VmSpec>("name: '" + name + "' " + spec), node);
+  }
+  void has(const std::string& name, const std::string& spec, std::uint64_t node = 0) {
+    const auto a = tries(name, spec, node);
+    ASSERT_EQ(a.message(), "") << name;
+  }
+  /// It runs, and all copies of its disk have everything.
+  void runs(const std::string& name) {
+    const auto change = [&](pb::CopiesChange::What what, std::uint64_t copy) {
+      const auto now = vm(name);
+      pb::Command c;
+      auto& to = *c.mutable_copies_change();
+      to.set_vm(now.id());
+      to.set_node(now.node());
+      to.set_generation(now.copies_generation());
+      to.set_what(what);
+      to.set_copy(copy);
+      EXPECT_EQ(run(c).message(), "") << name;
+    };
+    const auto before = vm(name);
+    if (is_copied(before)) change(pb::CopiesChange::OPEN, 0);
+    observe(name, pb::PHASE_RUNNING);
+    if (!is_copied(before)) return;
+    const auto opened = vm(name);
+    for (const auto& copy : opened.disks(0).copies()) {
+      if (is_good(copy)) continue;
+      change(pb::CopiesChange::REWRITE, copy.node());
+      change(pb::CopiesChange::IN_SYNC, copy.node());
+    }
+  }
+  /// Each turn is planned as a whole before any of it is applied.
+  void lead() {
+    consensus::place_requests asked;
+    for (int tick = 0; tick < 4; ++tick) {
+      const auto due = asked.due(sm, clock_ms, 1);
+      for (const auto& c : consensus::place_commands(*sm.inventory(), due)) apply(c);
+    }
+  }
+  [[nodiscard]] pb::Answer what_if(const std::string& question) const {
+    return ask(from_text<pb::Query>("cluster_plan { " + question + " }"));
+  }
+  [[nodiscard]] pb::Reserve reserve(const eyes& see = {}, const rights& asker = {}) const {
+    survey all{sm.for_hosts(), sm.applied_index()};
+    while (all.go_on()) {
+    }
+    return all.shown(sm.for_hosts(), see, asker);
+  }
+};
+
+/// "web STARTS 3", in the order of the answer.
+std::vector<std::string> forecast_lines(const pb::Forecast& f) {
+  std::vector<std::string> out;
+  for (const auto& vm : f.vms())
+    out.push_back(vm.name() + " " + pb::Fate::What_Name(vm.what()) +
+                  (vm.to() == 0 ? "" : " " + std::to_string(vm.to())));
+  return out;
+}
+std::vector<std::string> forecast_lines(const pb::Answer& a) {
+  EXPECT_EQ(a.message(), "");
+  return forecast_lines(a.forecast());
+}
+
+const std::string a_disk = "disk_bytes: 1048576 ";
+
+// ---------------------------------------------------------------- failures
+
+TEST(a_failure, gives_the_room_to_who_matters_most_and_puts_nobody_out) {
+  led_cluster c{{8, 8}};
+  c.has("lodger", "vcpus: 4 priority: 0", 1);
+  c.has("low", "vcpus: 3 priority: 100", 2);
+  c.has("high", "vcpus: 3 priority: 900", 2);
+  c.has("small", "vcpus: 1 priority: 50", 2);
+  const auto digest = c.sm.digest();
+  const auto plan = c.what_if("fail: 2");
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("low NO_ROOM", "high STARTS 1", "small STARTS 1"));
+  EXPECT_THAT(plan.forecast().vms(0).note(), HasSubstr("node 1"));
+  EXPECT_THAT(plan.forecast().counts(), ElementsAre(2, 0, 1, 0, 0, 0, 0));
+  EXPECT_EQ(c.sm.digest(), digest);
+  c.node_down(2);
+  c.lead();
+  for (const auto* name : {"lodger", "high", "small"}) EXPECT_EQ(c.vm(name).node(), 1U) << name;
+  EXPECT_EQ(c.vm("low").phase(), pb::PHASE_PENDING);
+}
+
+TEST(a_failure, leaves_vms_waiting_for_their_disk_or_their_node_but_no_stopped_one) {
+  led_cluster c{{8, 8}};
+  c.has("alone", a_disk + "copies: 1", 2);
+  c.has("behind", a_disk, 2);
+  c.has("copied", a_disk, 2);
+  c.has("pinned", "placement { node: 2 }");
+  c.has("off", "", 2);
+  c.runs("copied");
+  c.act("off", pb::VM_STOP);
+  const auto plan = c.what_if("fail: 2");
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("alone WAITS_FOR_DISK", "behind WAITS_FOR_DISK",
+                                                "pinned PINNED", "copied STARTS 1"));
+  EXPECT_EQ(plan.forecast().vms(0).note(), "no node that is left has an up-to-date copy");
+  EXPECT_EQ(c.reserve().vms_without_reserve(), 1U) << "the owners of the others asked for it";
+}
+
+TEST(a_failure, of_several_nodes_is_one_line_for_the_room_that_is_left) {
+  led_cluster c{{4, 4, 4}};
+  c.has("low", "vcpus: 4 priority: 1", 1);
+  c.has("high", "vcpus: 4 priority: 2", 2);
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 2 fail: 1 fail: 2")),
+              ElementsAre("low NO_ROOM", "high STARTS 3"));
+}
+
+TEST(a_failure, does_not_have_vms_stand_in_each_others_way_where_their_disks_began) {
+  led_cluster c{{8, 8}};
+  for (const auto* name : {"first", "second"}) {
+    c.has(name, a_disk + "vcpus: 4", 1);
+    c.runs(name);
+  }
+  c.node_down(1);
+  c.lead();
+  c.join(1, 8, {}, 2);
+  for (const auto* name : {"first", "second"}) c.runs(name);
+  c.has("lodger", "vcpus: 4", 1);
+  c.node_down(2);
+  c.lead();
+  EXPECT_EQ(c.vm("first").node(), 1U);
+  EXPECT_EQ(c.vm("second").phase(), pb::PHASE_PENDING);
+}
+
+TEST(a_failure, of_more_vms_than_one_turn_has_is_by_priority_too) {
+  constexpr auto many = consensus::place_requests::per_tick + 10;
+  led_cluster c{{1000, 5}};
+  for (std::size_t i = 0; i < many; ++i)
+    c.has("vm" + std::to_string(i), "priority: " + std::to_string(i), 1);
+  c.node_down(1);
+  c.lead();
+  for (std::size_t i = 0; i < many; ++i)
+    EXPECT_EQ(c.vm("vm" + std::to_string(i)).node(), i + 5 >= many ? 2U : 0U) << i;
+}
+
+/// Fills a cluster with VMs of every kind.
+void fill_at_random(led_cluster& c, std::mt19937& dice) {
+  const auto below = [&](unsigned n) { return dice() % n; };
+  for (int i = 0; i < 30; ++i) {
+    auto spec = fixture::spec_of("vm" + std::to_string(i));
+    spec.set_vcpus(static_cast<std::uint32_t>(1 + below(6)));
+    spec.set_priority(static_cast<std::uint32_t>(below(3) * 400));
+    auto& placement = *spec.mutable_placement();
+    placement.set_strategy(static_cast<pb::Strategy>(below(3)));
+    if (below(10) == 0) placement.set_node(1 + below(5));
+    if (below(3) == 0) {
+      placement.set_anti_affinity_group("group" + std::to_string(below(2)));
+      placement.set_soft(below(2) == 0);
+      if (below(2) == 0) placement.set_spread("zone");
+    }
+    if (below(3) == 0) spec.set_disk_bytes(testing::GiB * (1 + below(30)));
+    if (below(8) == 0) spec.add_ports()->CopyFrom(from_text<pb::PortForward>("host: 80 guest: 80"));
+    if (code_of(c.create(spec)) != errc::ok) continue;
+    if (below(6) != 0) c.runs(spec.name());
+    if (below(8) == 0) c.act(spec.name(), pb::VM_STOP);
+  }
+}
+
+TEST(a_failure, goes_exactly_as_the_status_and_the_plan_have_said) {
+  std::size_t waited = 0;
+  std::size_t started = 0;
+  for (std::uint32_t seed = 1; seed <= 40; ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    std::mt19937 dice{seed};
+    led_cluster c{{16, 24, 20, 28, 16}, "aabbc"};
+    fill_at_random(c, dice);
+    // The second one finds VMs that have failed over before.
+    for (const std::uint64_t node : {1 + seed % 5, 1 + (seed + 1 + seed / 5 % 4) % 5}) {
+      std::map<std::string, std::uint64_t> places;
+      for (const auto& vm : c.sm.vms_after({}, 100))
+        if (vm->desired() == pb::DESIRED_RUNNING) places[vm->spec().name()] = vm->node();
+      const auto plan = c.what_if("fail: " + std::to_string(node));
+      for (const auto& fate : plan.forecast().vms())
+        if (fate.to() != 0) places[fate.name()] = fate.to();
+      started += plan.forecast().counts(pb::Fate::STARTS);
+      const auto reserve = c.reserve();
+      const auto& said = *std::ranges::find(reserve.nodes(), node, &pb::Forecast::node);
+      for (const auto& fate : said.vms()) places[fate.name()] = 0;
+      waited += static_cast<std::size_t>(said.vms_size());
+      c.node_down(node);
+      c.lead();
+      for (const auto& [name, place] : places) EXPECT_EQ(c.vm(name).node(), place) << name;
+    }
+  }
+  EXPECT_GT(waited, 50U);
+  EXPECT_GT(started, 50U);
+}
+
+// ---------------------------------------------------------------- drains, new nodes
+
+TEST(a_drain, moves_what_can_leave_and_says_why_the_rest_stays) {
+  led_cluster c{{4, 16}};
+  c.has("wide", "vcpus: 5", 2);
+  c.has("pinned", "placement { node: 2 }");
+  c.has("db", a_disk, 2);
+  c.runs("db");
+  const auto plan = c.what_if("drain: 2");
+  EXPECT_THAT(forecast_lines(plan),
+              ElementsAre("wide STAYS", "pinned STAYS", "db COPY_STAYS", "db MOVES 1"));
+  EXPECT_EQ(plan.forecast().vms(1).note(), "it is pinned to node 2");
+  EXPECT_EQ(plan.forecast().vms(2).note(), "no other node can have a copy");
+}
+
+TEST(a_plan, adds_then_drains_then_lets_fail) {
+  led_cluster c{{4, 8}};
+  c.has("db", a_disk + "vcpus: 2", 1);
+  c.has("wide", "vcpus: 5", 2);
+  c.runs("db");
+  EXPECT_THAT(forecast_lines(c.what_if("drain: 2")), ElementsAre("wide STAYS", "db COPY_STAYS"));
+  // The copy that the drain has made on the new node is what `db` starts from.
+  EXPECT_THAT(
+      forecast_lines(c.what_if("fail: 1 drain: 2 add { vcpus: 8 memory_bytes: 8589934592 }")),
+      ElementsAre("db STARTS 3", "wide MOVES 3"));
+}
+
+TEST(a_plan, starts_no_vm_on_a_node_that_was_drained_and_switched_off) {
+  led_cluster c{{4, 4}};
+  c.has("db", a_disk, 1);
+  c.runs("db");
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), ElementsAre("db STARTS 2"));
+  EXPECT_THAT(forecast_lines(c.what_if("drain: 2 fail: 1")),
+              ElementsAre("db WAITS_FOR_DISK", "db COPY_STAYS"));
+}
+
+TEST(a_new_node, takes_the_vms_that_wait_and_has_the_labels_that_it_was_given) {
+  led_cluster c{{4, 4}, "ab"};
+  c.has("picky", "placement { constraints { key: 'zone' value: 'b' } }");
+  c.node_down(2);
+  c.lead();
+  const std::string node = "add { vcpus: 4 memory_bytes: 1073741824 ";
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 1")), IsEmpty()) << "it waits anyway";
+  EXPECT_THAT(forecast_lines(c.what_if(node + "}")), ElementsAre("picky NO_ROOM"));
+  const auto plan = c.what_if(node + "} " + node + "labels { key: 'zone' value: 'b' } }");
+  EXPECT_THAT(forecast_lines(plan), ElementsAre("picky STARTS 4"));
+  EXPECT_THAT(plan.forecast().added(), ElementsAre(3, 4));
+}
+
+TEST(a_plan, about_what_cannot_be_is_refused) {
+  led_cluster c{{4}};
+  EXPECT_EQ(c.what_if("fail: 9").message(), "there is no node 9");
+  EXPECT_EQ(code_of(c.what_if("drain: 0")), errc::not_found);
+  EXPECT_EQ(code_of(c.what_if("add { vcpus: 1 }")), errc::invalid_argument);
+  EXPECT_EQ(code_of(c.what_if("add { vcpus: 1 memory_bytes: 18446744073709551615 }")),
+            errc::invalid_argument);
+  std::string many;
+  for (int i = 0; i < what_if_max_nodes; ++i) many += "fail: 1 ";
+  EXPECT_EQ(code_of(c.what_if(many)), errc::ok);
+  EXPECT_EQ(code_of(c.what_if(many + "drain: 1")), errc::too_large);
+}
+
+TEST(a_plan, is_made_in_steps_of_the_state_at_its_beginning) {
+  led_cluster c{{1000, 1000}};
+  for (int i = 0; i < 300; ++i) c.has("vm" + std::to_string(i), "", 1);
+  const auto plan = c.sm.list(from_text<pb::Query>("cluster_plan { fail: 1 }"));
+  c.node_down(2);
+  int steps = 0;
+  while (plan->go_on()) ++steps;
+  EXPECT_GT(steps, 300);
+  pb::Answer a;
+  ASSERT_TRUE(a.ParseFromString(std::string{plan->take({}).at(0).text()}));
+  EXPECT_EQ(a.forecast().counts(pb::Fate::STARTS), 300U);
+}
+
+// ---------------------------------------------------------------- the survey
+
+TEST(the_survey, says_of_each_node_whether_a_majority_is_left) {
+  led_cluster c{{4, 4, 4, 4}};
+  const eyes see = [](node_id id) {
+    return node_sight{.answers = id != node_id{3}, .votes = id != node_id{4}};
+  };
+  std::vector<std::uint32_t> left;
+  const auto reserve = c.reserve(see);
+  for (const auto& node : reserve.nodes()) {
+    EXPECT_EQ(node.voters(), 3U);
+    left.push_back(node.voters_left());
+  }
+  EXPECT_THAT(left, ElementsAre(1, 1, 2, 2));
+}
+
+TEST(the_survey, and_a_plan_count_all_vms_and_name_those_of_who_asks) {
+  led_cluster c{{4}};
+  c.has("till", "tenant: 'shop'");
+  c.has("leads", "tenant: 'crm'");
+  ASSERT_EQ(c.does("access_set { name: 'ann' tenant: 'shop' role: ROLE_VIEWER }").message(), "");
+  const auto query = from_text<pb::Query>("cluster_plan { fail: 1 } who { name: 'ann' }");
+  for (const auto& seen : {c.reserve({}, c.sm.rights_of(query.who())).nodes(0),
+                           pb::Forecast{c.ask(query).forecast()}}) {
+    EXPECT_THAT(forecast_lines(seen), ElementsAre("till NO_ROOM"));
+    EXPECT_EQ(seen.counts(pb::Fate::NO_ROOM), 2U);
+    EXPECT_FALSE(seen.truncated());
+  }
+}
+
+TEST(a_forecast, of_the_only_node_does_not_say_that_there_is_none) {
+  led_cluster c{{4}};
+  c.has("web", "");
+  const auto plan = c.ask(from_text<pb::Query>("cluster_plan { fail: 1 }")).forecast();
+  EXPECT_EQ(plan.vms(0).note(), "add a node: no other one runs VMs");
+}
+
+using disks_in_a_plan = testing::named_disks;
+
+TEST_F(disks_in_a_plan, are_those_of_no_vm_that_no_node_is_left_with) {
+  if (testing::tested_level() < 2) GTEST_SKIP() << "there is no plan";
+  create_vm("db", testing::GiB, 'a', 1);
+  create_disk("data");
+  ASSERT_EQ(attach("data", "db").message(), "");
+  run_well("db");
+  ASSERT_EQ(act("db", pb::VM_DELETE).message(), "");
+  say_gone("db");
+  ASSERT_EQ(disk("data").copies_size(), 1);
+  for (int i = 0; i < 40; ++i) create_disk("a" + std::to_string(i));  // never used: on no node
+  const auto home = std::to_string(disk("data").copies(0).node());
+  const auto other = std::to_string(disk("data").copies(0).node() % 3 + 1);
+  const auto lost_by = [&](const std::string& question) {
+    const auto plan = f.ask(from_text<pb::Query>("cluster_plan { " + question + " }")).forecast();
+    std::string out;
+    for (const auto& one : plan.disks()) out += one.name() + " " + pb::Fate::What_Name(one.what());
+    EXPECT_EQ(plan.disk_count(), out.empty() ? 0U : 1U);
+    return out;
+  };
+  EXPECT_EQ(lost_by("fail: " + home), "data WAITS_FOR_DISK");
+  EXPECT_EQ(lost_by("fail: " + other), "");
+  EXPECT_EQ(lost_by("drain: " + home), "");
+  EXPECT_EQ(lost_by("drain: [1, 2, 3]"), "data STAYS");
+}
+
+TEST(the_survey, names_some_of_many_and_knows_when_it_is_old) {
+  led_cluster c{{100}};
+  for (int i = 0; i <= survey::named_max_per_node; ++i) c.has("vm" + std::to_string(i), "");
+  survey all{c.sm.for_hosts(), c.sm.applied_index()};
+  while (all.go_on()) {
+  }
+  c.put("key", "value");
+  const auto reserve = all.shown(c.sm.for_hosts(), {}, {});
+  EXPECT_TRUE(reserve.current());
+  EXPECT_EQ(reserve.nodes(0).vms_size(), survey::named_max_per_node);
+  EXPECT_TRUE(reserve.nodes(0).truncated());
+  c.does("vm_set { name: 'vm0' spec { priority: 1 } }");
+  EXPECT_FALSE(all.is_of(c.sm.for_hosts()));
+}
+
+// ---------------------------------------------------------------- zones
+
+const std::string spread = "placement { anti_affinity_group: 'web' spread: 'zone' }";
+
+TEST(a_group_that_is_spread, fills_zones_in_turn_whatever_is_free) {
+  led_cluster c{{64, 64, 64, 2, 2}, "aaabc"};
+  std::vector<std::uint64_t> nodes;
+  for (const auto* name : {"one", "two", "three", "four"}) {
+    c.has(name, spread);
+    nodes.push_back(c.vm(name).node());
+  }
+  EXPECT_THAT(nodes, ElementsAre(1, 4, 5, 2));
+}
+
+TEST(a_group_that_is_spread, is_so_also_when_all_were_planned_at_once) {
+  led_cluster c{{64, 64, 2}, "aab"};
+  auto create = fixture::create_command(from_text<pb::VmSpec>(spread));
+  auto spec = create.vm_create().spec();
+  fill_defaults(spec);
+  *create.mutable_vm_create()->mutable_decision() =
+      plan(*c.sm.inventory(), spec, {.listed_max = 2});
+  for (const auto* name : {"one", "two"}) {
+    create.mutable_vm_create()->mutable_spec()->set_name(name);
+    c.run(create);
+  }
+  EXPECT_EQ(c.vm("two").node(), 3U);
+}
+
+TEST(a_group_that_is_spread, keeps_its_zone_after_a_failure_and_is_explained) {
+  led_cluster c{{64, 64, 4, 2}, "aabb"};
+  c.has("one", spread);
+  c.has("two", spread);
+  EXPECT_THAT(forecast_lines(c.what_if("fail: 3")), ElementsAre("two STARTS 4"));
+  auto why = c.ask(from_text<pb::Query>("vm_explain { name: 'two' }")).decision();
+  explain_zones(*c.sm.inventory(), c.vm("two"), why);
+  std::vector<std::string> zones;
+  for (const auto& n : why.candidates()) zones.push_back(n.zone() + std::to_string(n.zone_vms()));
+  EXPECT_THAT(zones, ElementsAre("b0", "b0", "a1"));
+}
+
+TEST(a_group_that_is_spread, shares_a_zone_rather_than_a_node) {
+  led_cluster c{{8, 8, 8, 8, 8}, "aaaab"};
+  const std::string soft = "placement { anti_affinity_group: 'web' soft: true spread: 'zone' }";
+  std::vector<std::uint64_t> nodes;
+  for (const auto* name : {"one", "two", "three", "four", "five"}) {
+    c.has(name, soft);
+    nodes.push_back(c.vm(name).node());
+  }
+  EXPECT_THAT(nodes, UnorderedElementsAre(1, 2, 3, 4, 5));
+  EXPECT_EQ(code_of(c.tries("lone", "placement { spread: 'zone' }")), errc::invalid_argument);
+}
+
+// ---------------------------------------------------------------- who starts after whom
+
+TEST(starting_after, a_vm_that_is_not_there_or_in_a_circle_is_refused) {
+  led_cluster c{{8}};
+  EXPECT_EQ(c.tries("web", "after: 'db'").message(),
+            "there is no VM 'db' that 'web' could start after");
+  EXPECT_EQ(c.tries("db", "after: 'db'").message(), "VM 'db' would wait for itself: db after db");
+  c.has("db", "");
+  EXPECT_EQ(code_of(c.tries("web", "tenant: 'shop' after: 'db'")), errc::not_found);
+  c.has("app", "after: 'db'");
+  c.has("web", "after: 'app'");
+  EXPECT_EQ(c.does("vm_set { name: 'db' spec { after: 'web' } fields: 25 }").message(),
+            "VM 'db' would wait for itself: db after web after app after db");
+  EXPECT_THAT(c.does("vm_set { name: 'web' spec { after: 'db' } fields: 25 }").vm().spec().after(),
+              ElementsAre("db"));
+  EXPECT_THAT(c.does("vm_set { name: 'web' spec { priority: 1 } }").vm().spec().after(),
+              ElementsAre("db"));
+  EXPECT_THAT(c.does("vm_set { name: 'web' fields: 25 }").vm().spec().after(), IsEmpty());
+}
+
+TEST(starting_after, has_bounds) {
+  led_cluster c{{8}};
+  const std::string stopped = "desired: DESIRED_STOPPED ";
+  const auto after = [](std::size_t n) { return "after: 'vm" + std::to_string(n) + "' "; };
+  c.has("vm0", stopped);
+  for (std::size_t n = 1; n <= after_max_vms; ++n)
+    c.has("vm" + std::to_string(n), stopped + after(n - 1));
+  EXPECT_THAT(c.tries("last", after(after_max_vms)).message(), HasSubstr("more than 1000"));
+  std::string names;
+  for (std::size_t n = 0; n < after_max_names; ++n) names += after(n);
+  EXPECT_THAT(c.tries("wide", names + after(99)).message(), HasSubstr("16 others at most"));
+  c.has("wide", names);
+}
+
+TEST(starting_after, comes_back_from_a_backup_in_any_order) {
+  led_cluster c{{8}};
+  const auto a = c.does("vm_create { spec { name: 'web' after: 'db' after: 'web' } restored {} }");
+  EXPECT_THAT(a.vm().spec().after(), ElementsAre("db"));
+}
+
+/// `web` on node 1 starts after `db` on node 2.
+struct the_order_of_starts : ::testing::Test {
+  led_cluster c{{8, 8}};
+  consensus::start_order order{node_id{1}};
+
+  the_order_of_starts() {
+    c.has("db", "placement { node: 2 }");
+    c.has("web", "after: 'db'", 1);
+  }
+  std::string at_the_beginning() { return order.begin(c.sm).at(0)->waits_for(); }
+  /// What the supervisor hears of `web` when that VM has changed; "-": nothing.
+  std::string on_news_of(std::uint64_t id) {
+    std::vector<vm_id> changed;
+    if (id != 0) changed.emplace_back(id);
+    order.follow(c.sm, changed);
+    const auto web = c.sm.vm("default", "web");
+    const bool is_told = std::ranges::find(changed, vm_id{web->id()}) != changed.end();
+    return is_told ? order.told(web)->waits_for() : "-";
+  }
+  std::string when_db_is(pb::Phase phase) {
+    c.observe("db", phase);
+    return on_news_of(c.vm("db").id());
+  }
+};
+
+TEST_F(the_order_of_starts, holds_a_vm_back_while_the_other_is_on_its_way_up) {
+  EXPECT_EQ(at_the_beginning(), "db");
+  EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
+  EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
+  EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "db");
+  EXPECT_EQ(when_db_is(pb::PHASE_FAILED), "");
+  EXPECT_EQ(c.vm("web").waits_for(), "") << "none of it is in the state";
+}
+
+TEST_F(the_order_of_starts, lets_it_go_when_the_other_finds_no_node_or_is_gone) {
+  const auto db = c.vm("db").id();
+  c.node_down(2);
+  EXPECT_EQ(at_the_beginning(), "db");
+  c.lead();
+  EXPECT_EQ(on_news_of(db), "");
+  c.join(2, 8, {}, 2);
+  c.lead();
+  EXPECT_EQ(on_news_of(db), "db");
+  c.node_down(2, 2);
+  c.act("db", pb::VM_DELETE);
+  EXPECT_EQ(on_news_of(db), "");
+}
+
+TEST_F(the_order_of_starts, lets_it_go_when_the_other_is_stopped) {
+  EXPECT_EQ(at_the_beginning(), "db");
+  c.act("db", pb::VM_STOP);
+  EXPECT_EQ(on_news_of(c.vm("db").id()), "");
+}
+
+TEST_F(the_order_of_starts, after_a_power_cut_waits_for_news_that_the_other_runs) {
+  for (const auto* name : {"db", "web"}) c.runs(name);
+  EXPECT_EQ(at_the_beginning(), "db");
+  EXPECT_EQ(on_news_of(c.vm("db").id()), "-") << "that came with the registration";
+  EXPECT_EQ(when_db_is(pb::PHASE_STARTING), "-");
+  EXPECT_EQ(when_db_is(pb::PHASE_RUNNING), "");
+}
+
+TEST_F(the_order_of_starts, believes_the_state_when_a_dead_node_would_be_down_by_now) {
+  for (const auto* name : {"db", "web"}) c.runs(name);
+  EXPECT_EQ(at_the_beginning(), "db");
+  std::uint64_t ticks = 1;
+  while (!order.tick()) ASSERT_LT(++ticks, 1000U);
+  EXPECT_EQ(ticks, (8 + 4) * consensus::start_order::ticks_per_second);
+  EXPECT_EQ(on_news_of(0), "");
+}
+
+TEST_F(the_order_of_starts, tells_a_host_that_boots_of_the_highest_priority_first) {
+  c.has("vital", "priority: 900", 1);
+  EXPECT_EQ(order.begin(c.sm).at(0)->spec().name(), "vital");
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,654 @@
+// Who may do what: roles, what reaches beyond a tenant, what is not seen, tokens, repeats.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "runtime/state/core/level.hpp"
+#include "runtime/state/tables/command_view.hpp"
+#include "runtime/state/tables/permissions_view.hpp"
+#include "runtime/state/tables/required_permissions.hpp"
+#include "runtime/state/tables/table.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::from_text;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::Not;
+
+/// "root": a member. Empty: nobody says.
+pb::Who called(const std::string& name) {
+  pb::Who who;
+  if (name == "root")
+    who.set_node(1);
+  else
+    who.set_name(name);
+  return who;
+}
+
+const std::string a_file =
+    R"(files { hash: "0123456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" })";
+const std::string crm_file =
+    R"(files { hash: "crm3456789abcdef0123456789abcdef" disk_bytes: 1 format: "raw" })";
+
+struct unlocked : ::testing::Test {
+  fixture f;
+
+  void SetUp() override {
+    auto n = fixture::node_of(1, 64, 64 * testing::GiB);
+    n.set_level(limits::level);
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+    ASSERT_EQ(may("", "cluster_level { level: 2 }"), errc::ok);
+  }
+  pb::Answer does(const pb::Who& who, const std::string& text) {
+    auto c = from_text<pb::Command>(text);
+    if (who.ByteSizeLong() != 0) *c.mutable_who() = who;
+    return f.run(c);
+  }
+  pb::Answer does(const std::string& name, const std::string& text) {
+    return does(called(name), text);
+  }
+  errc may(const std::string& name, const std::string& text) { return code_of(does(name, text)); }
+  void done(const std::string& text) {
+    const auto a = does("root", text);
+    ASSERT_EQ(a.message(), "") << text;
+  }
+  void grant(const std::string& name, const std::string& role, const std::string& tenant) {
+    done("access_set { name: '" + name + "' tenant: '" + tenant + "' role: ROLE_" + role + " }");
+  }
+  /// As a node answers.
+  pb::Answer asks(const std::string& name, const std::string& text) {
+    auto q = from_text<pb::Query>(text);
+    *q.mutable_who() = called(name);
+    const auto why = f.sm.refusal_of(q);
+    if (!why) return f.ask(q);
+    pb::Answer a;
+    a.set_error(static_cast<std::uint32_t>(why->code));
+    a.set_message(why->message);
+    a.set_hint(why->hint);
+    return a;
+  }
+  static std::string token_for(const std::string& name, int number, int seconds = 100) {
+    return "token_create { hash: '" + hash_of_token(number) + "' name: '" + name +
+           "' lasts_seconds: " + std::to_string(seconds) + " }";
+  }
+  static std::string hash_of_token(int number) {
+    std::string out(32, 'x');
+    for (std::size_t i = 0; i < 3; ++i, number /= 26) out[i] = static_cast<char>('a' + number % 26);
+    return out;
+  }
+};
+
+/// Two tenants, each with some of everything; "*" has nothing.
+struct locked : unlocked {
+  void SetUp() override {
+    unlocked::SetUp();
+    done("access_set { name: '*' }");
+    for (const std::string t : {"shop", "crm"}) {
+      done("vm_create { spec { name: '" + t + "-db' tenant: '" + t +
+           "' first_boot { user_data: '#cloud-config' } } decision { node: 1 } }");
+      done("disk_create { name: '" + t + "-data' tenant: '" + t + "' bytes: 1048576 }");
+      done("quota_set { quota { tenant: '" + t + "' vms: 100 } }");
+      done("rule_create { name: '" + t + "-in' to_tenant: '" + t + "' }");
+      done("policy_create { secrets: 's' policy { name: '" + t + "-nightly' tenant: '" + t +
+           "' zone: 'UTC' url: '/t' keep { days: 1 } } }");
+    }
+    done("image_add { node: 1 image { name: 'debian' " + a_file + " } }");
+    done("image_add { node: 1 image { name: 'crm-gold' tenant: 'crm' " + crm_file + " } }");
+    done("network_create { name: 'shop-net' subnet: '10.88.0.0/24' tenants: 'shop' }");
+    done("network_create { name: 'crm-net' subnet: '10.89.0.0/24' tenants: 'crm' }");
+    for (const std::string role : {"VIEWER", "OPERATOR", "ADMIN"}) {
+      grant(ladder_name(role, "shop"), role, "shop");
+      grant(ladder_name(role, "all"), role, "*");
+    }
+  }
+  static std::string ladder_name(const std::string& role, const std::string& where) {
+    return (role == "VIEWER" ? "viewer-" : role == "OPERATOR" ? "operator-" : "admin-") + where;
+  }
+};
+
+const std::vector<std::string> in_shop{"operator-shop", "admin-shop", "operator-all", "admin-all"};
+const std::vector<std::string> operators_of_all{"operator-all", "admin-all"};
+const std::vector<std::string> admins_of_all{"admin-all"};
+const std::vector<std::string> admins_in_shop{"admin-shop", "admin-all"};
+
+struct judged {
+  std::string command;
+  const std::vector<std::string>& may;
+};
+
+std::string new_vm(const std::string& more) {
+  return "vm_create { spec { name: 'new' tenant: 'shop' " + more + " } }";
+}
+std::string set_vm(const std::string& more) {
+  return "vm_set { tenant: 'shop' name: 'shop-db' " + more + " }";
+}
+
+std::vector<judged> of_ways_back() {
+  return {
+      {"task_begin { task { kind: BACKUP tenant: 'shop' } }", in_shop},
+      {"task_begin { task { kind: CLUSTER_BACKUP } }", admins_of_all},
+      {"snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'debian' }", in_shop},
+      {"vm_undelete { which { tenant: 'shop' name: 'x' } }", in_shop},
+      {"trash_delete { tenant: 'shop' name: 'x' }", in_shop},
+      {"policy_create { policy { name: 'x' tenant: 'shop' action: SNAPSHOT } }", in_shop},
+      {"policy_create { policy { name: 'x' tenant: '*' action: STOP } }", operators_of_all},
+      {"policy_create { policy { name: 'x' tenant: 'shop' url: '/t' } }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 9 }", admins_in_shop},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 10 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } fields: 14 }", admins_of_all},
+      {"policy_set { policy { name: 'shop-nightly' } secrets: 's' }", admins_of_all},
+      {"policy_delete: 'shop-nightly'", admins_in_shop},
+      {"policy_run { name: 'shop-nightly' }", in_shop},
+      {"policy_run { tenant: 'shop' vm: 'shop-db' }", in_shop},
+      {"policy_forget: '/t'", admins_of_all},
+      {"backup_return { create { spec { tenant: 'shop' } } }", in_shop},
+      {"backup_return { create { spec { tenant: 'crm' } restored { test {} } } }",
+       operators_of_all},
+      {"backup_return { create { spec { tenant: 'shop' qemu { kernel: '/k' } } } }", admins_of_all},
+  };
+}
+
+/// The rules of level 2. Members of every version judge by them while that level holds: a later
+/// one gets a table of its own.
+std::vector<judged> level_2() {
+  std::vector<judged> rows{
+      {new_vm(""), in_shop},
+      {new_vm("priority: 500 ports { host: 1024 guest: 22 } image: 'debian'"), in_shop},
+      {new_vm("nics { network: 'shop-net' } qemu { append: 'quiet' }"), in_shop},
+      {new_vm("nics { network: 'shop-net' mac: 'RT1234' }"), in_shop},
+      {new_vm("priority: 501"), operators_of_all},
+      {new_vm("ports { host: 1023 guest: 22 }"), operators_of_all},
+      {new_vm("publish { host: 8080 guest: 80 }"), operators_of_all},
+      {new_vm("backend: BACKEND_PROCESS"), admins_of_all},
+      {new_vm("process { argv: 'true' }"), admins_of_all},
+      {new_vm("process { env { key: 'LD_PRELOAD' } }"), admins_of_all},
+      {new_vm("qemu { kernel: '/k' }"), admins_of_all},
+      {new_vm("qemu { initrd: '/k' }"), admins_of_all},
+      {new_vm("qemu { disk_image: '/k' }"), admins_of_all},
+      {new_vm("qemu { backing_images: '/k' }"), admins_of_all},
+      {new_vm("nics { network: 'bridge:br0' }"), admins_of_all},
+      {new_vm("nics {} nics { network: 'crm-net' }"), admins_of_all},
+      {"vm_create { spec { name: 'new' } }", operators_of_all},
+      {"vm_check { create { spec { name: 'new' tenant: 'shop' } } }", in_shop},
+      {"vm_check { create { spec { tenant: 'shop' qemu { kernel: '/k' } } } }", admins_of_all},
+      {set_vm("spec { vcpus: 2 }"), in_shop},
+      {set_vm("spec { nics { network: 'shop-net' } } fields: 22"), in_shop},
+      {set_vm("spec { nics { network: 'crm-net' } } fields: 22"), admins_of_all},
+      {set_vm("spec { publish { host: 80 guest: 80 } }"), operators_of_all},
+      {set_vm("spec { qemu { kernel: '/k' } }"), admins_of_all},
+      {set_vm("without { process { env { key: 'A' } } }"), admins_of_all},
+      {"vm_action { tenant: 'shop' name: 'shop-db' action: VM_DELETE }", in_shop},
+      {"vm_action { tenant: 'crm' name: 'crm-db' action: VM_STOP }", operators_of_all},
+      {"vm_move { tenant: 'shop' name: 'shop-db' }", in_shop},
+      {"disk_create { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_attach { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_detach { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_set { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_delete { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_verify { tenant: 'shop' name: 'x' }", in_shop},
+      {"disk_remove { id: 'x' }", operators_of_all},
+      {"image_add { image { name: 'x' tenant: 'shop' } }", in_shop},
+      {"image_add { image { name: 'x' source { tenant: 'shop' } } }", in_shop},
+      {"image_add { image { name: 'x' tenant: 'shop' source { tenant: 'crm' } } }",
+       operators_of_all},
+      {"image_add { image { name: 'x' } }", operators_of_all},
+      {"image_delete: 'debian'", operators_of_all},
+      {"rule_create { name: 'x' to_tenant: 'shop' from_tenant: 'crm' }", in_shop},
+      {"rule_create { name: 'x' to_tenant: 'crm' from_tenant: 'shop' }", operators_of_all},
+      {"rule_delete: 'shop-in'", in_shop},
+      {"task_cancel: 1", in_shop},
+      {"task_begin { task { kind: IMAGE tenant: 'shop' source: FROM_URL } }", operators_of_all},
+      {"node_cordon { node: 1 }", operators_of_all},
+      {"node_drain { node: 1 }", operators_of_all},
+      {"quota_set { quota { tenant: 'shop' } }", admins_of_all},
+      {"quota_delete: 'shop'", admins_of_all},
+      {"cluster_set { voters: 3 }", admins_of_all},
+      {"network_create { name: 'x' }", admins_of_all},
+      {"network_set { network { name: 'shop-net' } }", admins_of_all},
+      {"network_delete: 'shop-net'", admins_of_all},
+      {"access_set { name: 'bob' tenant: 'shop' role: ROLE_ADMIN }", admins_in_shop},
+      {"access_set { name: 'bob' tenant: 'crm' role: ROLE_VIEWER }", admins_of_all},
+      {"access_set { name: 'bob' tenant: '*' role: ROLE_VIEWER }", admins_of_all},
+      {"access_set { name: 'viewer-shop' }", admins_of_all},
+      {"access_set { name: '*' tenant: 'shop' forget: true }", admins_of_all},
+      {"token_create { name: 'admin-shop' }", admins_in_shop},
+      {"token_create { name: 'admin-all' }", admins_of_all},
+      {"token_create { name: 'nobody-yet' }", admins_of_all},
+      {"token_create { }", admins_of_all},
+  };
+  for (auto& row : of_ways_back()) rows.push_back(std::move(row));
+  return rows;
+}
+
+TEST_F(locked, each_command_is_for_just_those_that_the_rules_of_its_level_name) {
+  const auto before = f.sm.view().encode({});
+  std::set<int> tried{pb::Command::kKvPut, pb::Command::kKvCas, pb::Command::kKvDelete,
+                      pb::Command::kTokenRevoke};  // the door's; and below
+  for (const auto& row : level_2()) {
+    tried.insert(from_text<pb::Command>(row.command).op_case());
+    for (const std::string name : {"", "stranger", "viewer-shop", "operator-shop", "admin-shop",
+                                   "viewer-all", "operator-all", "admin-all", "root"}) {
+      ASSERT_TRUE(f.sm.load(before.bytes()));
+      const bool is_for_it = name == "root" || std::ranges::count(row.may, name) == 1;
+      EXPECT_EQ(may(name, row.command) != errc::permission_denied, is_for_it)
+          << name << ": " << row.command;
+    }
+  }
+  const auto& all = *pb::Command::descriptor()->FindOneofByName("op");
+  for (int i = 0; i < all.field_count(); ++i) {
+    const auto* rule = rule_of_command(static_cast<std::uint32_t>(all.field(i)->number()));
+    ASSERT_NE(rule, nullptr);
+    EXPECT_TRUE(rule->from == proposer::node || tried.contains(rule->field))
+        << all.field(i)->name();
+  }
+}
+
+TEST_F(locked, backups_are_listed_by_viewers_deleted_by_admins_and_sought_elsewhere_by_few) {
+  const auto may_ask = [this](const std::string& name, const std::string& errand) {
+    auto q = from_text<pb::Query>("store_errand { " + errand + " }");
+    *q.mutable_who() = called(name);
+    return !f.sm.refusal_of(q, needs::store_errand);
+  };
+  EXPECT_TRUE(may_ask("viewer-shop", "list {}"));
+  EXPECT_FALSE(may_ask("stranger", "list {}"));
+  EXPECT_TRUE(may_ask("viewer-shop", "list { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "list { vm: 'db' }"));
+  EXPECT_TRUE(may_ask("admin-shop", "remove { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("operator-all", "remove { tenant: 'shop' vm: 'db' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "target { url: '/t' } list { tenant: 'shop' }"));
+  EXPECT_FALSE(may_ask("admin-shop", "contact {}"));
+  EXPECT_TRUE(may_ask("admin-all", "target { url: '/t' } contact {}"));
+}
+
+TEST_F(locked, a_refusal_says_what_is_lacking_and_who_can_give_it_and_changes_nothing) {
+  grant("alice", "VIEWER", "crm");
+  const auto a = does("alice", "vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }");
+  EXPECT_EQ(a.message(), "alice is viewer in crm, and `vm delete` takes an operator");
+  EXPECT_EQ(a.hint(), "an admin of crm can: access grant alice operator --tenant crm");
+  EXPECT_EQ(f.sm.vm("crm", "crm-db")->desired(), pb::DESIRED_RUNNING);
+  const auto b = does("operator-shop", new_vm("qemu { kernel: '/k' }"));
+  EXPECT_EQ(b.message(),
+            "operator-shop has no role in '*' (all tenants), and --kernel takes an admin there");
+  EXPECT_EQ(b.hint(), "an admin of '*' can: access grant operator-shop admin --tenant '*'");
+}
+
+TEST_F(locked, the_trash_shows_and_gives_back_no_more_than_one_could_see_and_create) {
+  done("vm_create { spec { name: 'own' tenant: 'shop' desired: DESIRED_STOPPED priority: 900 } }");
+  const std::string deletes = "vm_action { tenant: 'shop' name: 'own' action: VM_DELETE }";
+  const std::string back = "vm_undelete { which { tenant: 'shop' name: 'own' } }";
+  EXPECT_EQ(code_of(does("operator-shop", deletes)), errc::ok);
+  EXPECT_EQ(does("operator-shop", back).message(), "") << "one's own mistake";
+  EXPECT_EQ(code_of(does("admin-all", deletes)), errc::ok);
+  EXPECT_THAT(does("operator-shop", back).message(), HasSubstr("--priority above 500"));
+  grant("alice", "ADMIN", "crm");
+  EXPECT_EQ(asks("viewer-shop", "trash_list {}").trash().items_size(), 1);
+  EXPECT_EQ(asks("alice", "trash_list {}").trash().items_size(), 0);
+}
+
+TEST_F(unlocked, without_rows_everybody_is_admin_and_the_first_grant_shuts_nobody_out) {
+  EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(may("alice", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }"), errc::ok);
+  EXPECT_EQ(may("alice", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(may("", "cluster_set { voters: 3 }"), errc::ok);
+  EXPECT_EQ(may("bob", "cluster_set { voters: 3 }"), errc::permission_denied);
+  EXPECT_EQ(may("alice", "access_set { name: 'bob' forget: true }"), errc::ok);
+  EXPECT_EQ(may("bob", "cluster_set { voters: 3 }"), errc::ok);
+}
+
+TEST_F(unlocked, the_last_admin_may_revoke_himself_and_root_grants_anew) {
+  EXPECT_EQ(may("alice", "access_set { name: '*' }"), errc::ok);
+  const std::string back = "access_set { name: 'alice' tenant: '*' role: ROLE_ADMIN }";
+  EXPECT_EQ(may("alice", back), errc::permission_denied);
+  EXPECT_EQ(may("", back), errc::permission_denied);
+  EXPECT_EQ(may("root", back), errc::ok);
+  EXPECT_EQ(may("alice", back), errc::ok);
+}
+
+TEST_F(locked, an_empty_row_has_nothing_of_what_anybody_has) {
+  grant("*", "VIEWER", "*");
+  done("access_set { name: 'stolen' }");
+  EXPECT_EQ(asks("stranger", "vm_list {}").vms().vms_size(), 2);
+  EXPECT_EQ(code_of(asks("stolen", "vm_list {}")), errc::permission_denied);
+}
+
+TEST_F(locked, the_admin_of_a_tenant_takes_nothing_from_a_name_elsewhere) {
+  grant("*", "VIEWER", "crm");
+  const auto a = does("admin-shop", "access_set { name: 'bob' tenant: 'shop' role: ROLE_VIEWER }");
+  EXPECT_THAT(a.message(), HasSubstr("ends what it has as '*'"));
+  EXPECT_EQ(asks("bob", "vm_list {}").vms().vms_size(), 1);
+}
+
+TEST_F(locked, a_node_that_was_removed_may_nothing_whatever_its_door_says) {
+  auto node = fixture::node_of(2);
+  node.set_level(limits::level);
+  ASSERT_EQ(code_of(f.register_node(node)), errc::ok);
+  pb::Who two;
+  two.set_node(2);
+  EXPECT_EQ(code_of(does(two, "cluster_set { voters: 3 }")), errc::ok);
+  pb::ConfChange change;
+  change.add_changes()->set_op(pb::CONF_REMOVE);
+  change.mutable_changes(0)->set_node(2);
+  f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
+  EXPECT_EQ(code_of(does(two, "cluster_set { voters: 3 }")), errc::permission_denied);
+}
+
+// ---------------------------------------------------------------- what is seen
+
+TEST_F(locked, lists_have_nothing_of_other_tenants_on_any_page) {
+  done(
+      "node_files { node: 1 incarnation: 1 kept { id: '0123456789abcdef' vm: 'crm-old' tenant: "
+      "'crm' } }");
+  done("vm_create { spec { name: 'crm-web' tenant: 'crm' image: 'debian' } decision { node: 1 } }");
+  done("kv_put { key: 'crm-key' }");
+  grant("crm-boss", "ADMIN", "crm");
+  done(token_for("crm-boss", 1));
+  for (const std::string q :
+       {"vm_list {}", "vm_list { limit: 1 }", "vm_list { tenant: 'crm' }", "disk_list { limit: 1 }",
+        "quota_list { limit: 1 }", "rule_list { limit: 1 }", "image_list { limit: 1 }",
+        "policy_list {}", "image_show: 'debian'", "network_list { limit: 1 }", "node_list {}",
+        "cluster_plan { fail: 1 }", "node_show { id: 1 }", "access_list {}", "token_list {}",
+        "complete { what: VMS }", "complete { what: KEYS }"}) {
+    EXPECT_THAT(asks("admin-all", q).DebugString(), HasSubstr("crm")) << q;
+    const auto a = asks("admin-shop", q);
+    EXPECT_EQ(code_of(a), errc::ok) << q;
+    EXPECT_THAT(a.DebugString(), Not(HasSubstr("crm"))) << q;
+    EXPECT_EQ(code_of(asks("stranger", q)), errc::permission_denied) << q;
+  }
+  const auto page = asks("viewer-shop", "vm_list { limit: 1 }").vms();
+  ASSERT_EQ(page.vms_size(), 1);
+  EXPECT_FALSE(page.truncated());
+  EXPECT_EQ(asks("viewer-shop", "network_list {}").networks().items_size(), 2);
+}
+
+TEST_F(locked, what_is_hidden_is_answered_as_what_is_not_there) {
+  const std::vector<std::string> questions{
+      "vm_show { tenant: 'crm' name: 'crm-db' }",
+      "vm_explain { tenant: 'crm' name: 'crm-db' }",
+      "move_plan { tenant: 'crm' name: 'crm-db' anywhere: true }",
+      "vm_reach { tenant: 'shop' name: 'shop-db' to_tenant: 'crm' to: 'crm-db' }",
+      "disk_show { tenant: 'crm' name: 'crm-data' }",
+      "quota_show: 'crm'",
+      "image_show: 'crm-gold'",
+      "network_show: 'crm-net'"};
+  const std::vector<std::string> commands{
+      "image_delete: 'crm-gold'",
+      "rule_delete: 'crm-in'",
+      new_vm("image: 'crm-gold'"),
+      new_vm("nics { network: 'crm-net' }"),
+      "snapshot_restore { tenant: 'shop' vm: 'shop-db' image: 'crm-gold' }",
+      "rule_create { name: 'x' to_tenant: 'shop' network: 'crm-net' }"};
+  const auto heard = [&] {
+    std::vector<std::string> out;
+    const auto add = [&](const pb::Answer& a) {
+      EXPECT_NE(code_of(a), errc::ok);
+      out.push_back(std::to_string(a.error()) + a.message() + a.hint());
+    };
+    for (const auto& q : questions) add(asks("operator-shop", q));
+    for (const auto& c : commands) add(does("operator-shop", c));
+    return out;
+  };
+  const auto hidden = heard();
+  for (const char* c :
+       {"vm_action { tenant: 'crm' name: 'crm-db' action: VM_DELETE }",
+        "disk_delete { tenant: 'crm' name: 'crm-data' }", "quota_delete: 'crm'",
+        "image_delete: 'crm-gold'", "rule_delete: 'crm-in'", "network_delete: 'crm-net'"})
+    done(c);
+  f.node_down(1);  // with it goes what was being deleted
+  ASSERT_EQ(f.sm.vm("crm", "crm-db"), nullptr);
+  EXPECT_EQ(hidden, heard());
+}
+
+TEST_F(locked, a_viewer_of_its_tenant_may_begin_as_an_image) {
+  grant("operator-shop", "VIEWER", "crm");
+  EXPECT_EQ(may("operator-shop", new_vm("image: 'crm-gold'")), errc::ok);
+  EXPECT_EQ(may("operator-shop", "image_delete: 'crm-gold'"), errc::permission_denied);
+}
+
+TEST_F(locked, the_same_files_under_the_name_of_anothers_image_are_not_that_image) {
+  const auto a =
+      does("operator-shop",
+           "image_add { node: 1 image { name: 'crm-gold' tenant: 'shop' " + crm_file + " } }");
+  EXPECT_EQ(code_of(a), errc::already_exists);
+}
+
+TEST_F(locked, viewers_see_no_user_data_and_no_variables) {
+  done(
+      "vm_create { spec { name: 'job' tenant: 'shop' process { argv: 'true' env { key: 'A' value: "
+      "'hush' } } } decision { node: 1 } }");
+  for (const std::string q : {"vm_list {}", "vm_show { tenant: 'shop' name: 'shop-db' }"}) {
+    EXPECT_THAT(asks("operator-shop", q).DebugString(), HasSubstr("#cloud-config"));
+    EXPECT_THAT(asks("viewer-shop", q).DebugString(), Not(HasSubstr("#cloud-config")));
+  }
+  for (const std::string q : {"vm_list {}", "vm_show { tenant: 'shop' name: 'job' }"}) {
+    EXPECT_THAT(asks("operator-shop", q).DebugString(), HasSubstr("hush"));
+    EXPECT_THAT(asks("viewer-all", q).DebugString(), Not(HasSubstr("hush")));
+  }
+}
+
+TEST_F(locked, the_figures_of_a_vm_are_for_those_who_see_it) {
+  const auto hears = [&](const std::string& name) {
+    auto q = from_text<pb::Query>("vm_figures { tenant: 'crm' name: 'crm-db' }");
+    *q.mutable_who() = called(name);
+    return f.sm.refusal_of(q, needs::sees_vm).value_or(error{.code = errc::ok}).code;
+  };
+  EXPECT_EQ(hears("viewer-all"), errc::ok);
+  EXPECT_EQ(hears("admin-shop"), errc::not_found);
+  EXPECT_EQ(hears("stranger"), errc::permission_denied);
+}
+
+TEST_F(locked, who_has_an_address_is_not_named_to_another_tenant) {
+  const auto taken = f.sm.vm("crm", "crm-db")->nics(0).address();
+  const auto wish = new_vm("nics { address: '" + taken + "' }");
+  EXPECT_EQ(does("operator-shop", wish).message(), "a VM of another tenant has " + taken);
+  EXPECT_EQ(does("operator-all", wish).message(), "VM 'crm-db' has " + taken);
+}
+
+// ---------------------------------------------------------------- tokens
+
+TEST_F(locked, a_token_that_is_revoked_counts_no_more_whatever_its_door_knows) {
+  const auto made = does("admin-shop", token_for("operator-shop", 1)).tokens().items(0);
+  EXPECT_EQ(made.ends_ms(), f.clock_ms + 100'000);
+  EXPECT_EQ(made.by(), "admin-shop");
+  EXPECT_THAT(made.hash(), IsEmpty());
+  EXPECT_THAT(asks("root", "token_list {}").tokens().items(0).hash(), IsEmpty());
+  EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
+  EXPECT_EQ(f.sm.for_doors().token(hash_of_token(1).substr(0, 31) + "y"), nullptr);
+  auto who = called("operator-shop");
+  who.set_token(made.id());
+  const std::string stop = "vm_action { tenant: 'shop' name: 'shop-db' action: VM_STOP }";
+  EXPECT_EQ(code_of(does(who, stop)), errc::ok);
+  const auto revoke = "token_revoke: '" + made.id() + "'";
+  EXPECT_EQ(may("stranger", revoke), errc::permission_denied);
+  EXPECT_EQ(may("operator-all", revoke), errc::not_found);
+  EXPECT_EQ(may("admin-shop", revoke), errc::ok);
+  EXPECT_EQ(code_of(does(who, stop)), errc::permission_denied);
+}
+
+TEST_F(locked, who_comes_with_a_token_makes_none_for_himself_that_lasts_longer) {
+  auto who = called("viewer-shop");
+  const auto first = does(who, token_for("viewer-shop", 1, 100)).tokens().items(0);
+  who.set_token(first.id());
+  EXPECT_EQ(does(who, token_for("viewer-shop", 2, 9999)).tokens().items(0).ends_ms(),
+            first.ends_ms());
+}
+
+TEST_F(locked, a_token_takes_with_it_those_that_were_made_with_it) {
+  auto who = called("viewer-shop");
+  const auto first = does(who, token_for("viewer-shop", 1)).tokens().items(0);
+  const auto apart = does(who, token_for("viewer-shop", 2)).tokens().items(0);
+  who.set_token(first.id());
+  const auto second = does(who, token_for("viewer-shop", 3)).tokens().items(0);
+  EXPECT_EQ(second.by(), "viewer-shop");
+  EXPECT_EQ(second.parent(), first.id());
+  who.set_token(second.id());
+  ASSERT_EQ(code_of(does(who, token_for("viewer-shop", 4))), errc::ok);
+  done("token_revoke: '" + first.id() + "'");
+  const auto left = asks("root", "token_list {}").tokens();
+  ASSERT_EQ(left.items_size(), 1);
+  EXPECT_EQ(left.items(0).id(), apart.id());
+}
+
+TEST_F(locked, nobody_gets_a_role_by_a_token_that_he_has_made_for_another_name) {
+  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  grant("viewer-shop", "OPERATOR", "shop");
+  const std::string more = "access_set { name: 'viewer-shop' tenant: 'crm' role: ROLE_VIEWER }";
+  const auto a = does("root", more);
+  EXPECT_EQ(code_of(a), errc::invalid_state);
+  EXPECT_THAT(a.hint(), HasSubstr("token revoke " + id));
+  done("token_revoke: '" + id + "'");
+  done(more);
+}
+
+TEST_F(locked, who_has_made_a_token_can_revoke_it_and_hears_of_no_other_tenant) {
+  grant("admin-shop", "VIEWER", "bank");
+  const auto id = does("admin-shop", token_for("viewer-shop", 1)).tokens().items(0).id();
+  grant("viewer-shop", "VIEWER", "bank");
+  EXPECT_EQ(may("admin-shop", "token_revoke: '" + id + "'"), errc::ok);
+  done("access_set { name: 'admin-shop' tenant: 'bank' }");
+  const auto a = does("admin-shop", token_for("viewer-shop", 2));
+  EXPECT_EQ(code_of(a), errc::permission_denied);
+  EXPECT_THAT(a.message() + a.hint(), Not(HasSubstr("bank")));
+}
+
+TEST_F(locked, a_vm_of_a_backup_does_not_get_the_id_of_anothers_disk) {
+  const auto id = f.sm.disk("crm/crm-data")->disk().id();
+  auto c = from_text<pb::Command>(new_vm("desired: DESIRED_STOPPED"));
+  c.mutable_vm_create()->mutable_restored()->set_uuid(id);
+  *c.mutable_who() = called("operator-shop");
+  const auto a = f.run(c);
+  ASSERT_EQ(a.message(), "");
+  EXPECT_NE(a.vm().uuid(), id);
+}
+
+TEST_F(locked, an_operator_of_one_tenant_chooses_no_hardware_address_on_a_lan) {
+  done("network_create { name: 'lan' bridge: 'br0' tenants: 'shop' }");
+  const auto refused = [&](const std::string& text) {
+    return may("operator-shop", text) == errc::permission_denied;
+  };
+  const auto create = [](const std::string& nic, const std::string& more = {}) {
+    return "vm_create { spec { name: 'n' tenant: 'shop' nics { " + nic + " } } " + more + " }";
+  };
+  const std::string set = "vm_set { tenant: 'shop' name: 'n' spec { nics { ";
+  EXPECT_TRUE(refused(create("network: 'lan' mac: 'RT1234'")));
+  EXPECT_TRUE(
+      refused(create("network: 'lan'", "restored { nics { network: 'lan' mac: 'RT1234' } }")));
+  EXPECT_EQ(may("operator-shop", create("network: 'shop-net' mac: 'RT1234'")), errc::ok);
+  EXPECT_TRUE(refused(set + "network: 'lan' } } fields: 22 }")) << "it would take it along";
+  done(set + "network: 'lan' } } fields: 22 }");
+  EXPECT_TRUE(refused(set + "mac: 'RT5678' } } }"));
+}
+
+TEST_F(locked, the_kernel_that_one_tenant_was_given_is_not_cloned_into_another) {
+  const auto vm =
+      does("root", "vm_create { spec { name: 'k' tenant: 'crm' qemu { kernel: '/k' } } }").vm();
+  done("image_add { node: 1 image { name: 'snap' source { tenant: 'crm' vm: 'k' vm_id: " +
+       std::to_string(vm.id()) + " } " + crm_file + " } }");
+  grant("operator-shop", "OPERATOR", "crm");
+  EXPECT_EQ(may("operator-shop", new_vm("image: 'snap'")), errc::permission_denied);
+  EXPECT_EQ(may("operator-shop", "vm_create { spec { name: 'c' tenant: 'crm' image: 'snap' } }"),
+            errc::ok);
+}
+
+TEST_F(locked, tokens_of_a_name_have_a_bound_and_those_that_ended_long_ago_go) {
+  for (int i = 0; i < 100; ++i) done(token_for("viewer-shop", i));
+  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::quota_exceeded);
+  f.clock_ms += std::int64_t{31} * 24 * 3'600'000;
+  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 100)), errc::ok);
+  EXPECT_EQ(f.sm.for_doors().tokens.size(), 1U);
+}
+
+TEST_F(locked, a_node_whose_clock_is_a_year_ahead_takes_no_tokens_of_other_names) {
+  done(token_for("admin-all", 1));
+  f.clock_ms += std::int64_t{365} * 24 * 3'600'000;
+  EXPECT_EQ(may("viewer-shop", token_for("viewer-shop", 2)), errc::ok);
+  EXPECT_NE(f.sm.for_doors().token(hash_of_token(1)), nullptr);
+}
+
+TEST_F(unlocked, names_and_their_roles_have_bounds) {
+  for (int i = 0; i < 256; ++i) grant("many", "VIEWER", "t" + std::to_string(i));
+  EXPECT_EQ(may("root", "access_set { name: 'many' tenant: 'more' role: ROLE_VIEWER }"),
+            errc::quota_exceeded);
+  pb::Command c;
+  for (int i = 1; i < 10'000; ++i) {
+    c.mutable_access_set()->set_name("n" + std::to_string(i));
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  EXPECT_EQ(may("root", "access_set { name: 'more' }"), errc::quota_exceeded);
+  EXPECT_EQ(may("root", "access_set { name: '*' }"), errc::ok) << "it can still be locked";
+}
+
+TEST_F(unlocked, what_is_no_name_no_tenant_or_no_token_is_refused) {
+  for (const char* c : {"access_set { name: 'Alice' tenant: 'a' role: ROLE_VIEWER }",
+                        "access_set { name: '' tenant: 'a' role: ROLE_VIEWER }",
+                        "access_set { name: 'a' tenant: 'a b' role: ROLE_VIEWER }",
+                        "access_set { name: 'a' role: ROLE_VIEWER }",
+                        "access_set { name: 'a' tenant: 'a' role: 4 }",
+                        "token_create { name: 'a' hash: 'short' lasts_seconds: 1 }"})
+    EXPECT_EQ(may("root", c), errc::invalid_argument) << c;
+  EXPECT_EQ(may("root", token_for("*", 1)), errc::invalid_argument);
+  EXPECT_EQ(may("root", token_for("a", 1, 0)), errc::invalid_argument);
+  EXPECT_EQ(may("root", token_for("a", 1, 3651 * 86'400)), errc::invalid_argument);
+  EXPECT_FALSE(f.sm.for_doors().is_in_force());
+}
+
+// ---------------------------------------------------------------- repeats, levels
+
+TEST_F(locked, a_repeat_gets_the_first_answer_by_any_node_and_whatever_has_become_of_its_rights) {
+  const auto once = "client: 'c' seq: 1 " + new_vm("");
+  auto who = called("operator-shop");
+  who.set_via(1);
+  const auto first = does(who, once);
+  ASSERT_EQ(code_of(first), errc::ok);
+  done("access_set { name: 'operator-shop' }");
+  const auto saved = f.sm.view().encode({});
+  ASSERT_TRUE(f.sm.load(saved.bytes()));
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+  who.set_via(2);
+  who.set_from("10.0.0.9:4711");
+  EXPECT_EQ(does(who, once).index(), first.index());
+  EXPECT_EQ(may("admin-all", once), errc::conflict);
+}
+
+TEST_F(unlocked, what_was_asked_before_there_were_names_is_repeated_by_any) {
+  const auto once = "client: 'c' seq: 1 " + new_vm("");
+  const auto first = does("", once);
+  EXPECT_EQ(does("alice", once).index(), first.index());
+}
+
+TEST(subject_of, finds_a_name_wherever_a_client_puts_it_and_reads_what_the_state_will) {
+  const auto of = [](frame_kind kind, const std::string& bytes) {
+    return subject_of(kind, slice::copy_of(bytes));
+  };
+  const auto command = [](const char* text) {
+    return from_text<pb::Command>(text).SerializeAsString();
+  };
+  const auto query = [](const char* text) {
+    return from_text<pb::Query>(text).SerializeAsString();
+  };
+  const auto put = command("client: 'c' seq: 1 kv_put { key: 'k' }");
+  const auto get = query("stale: true kv_get { key: 'k' }");
+  EXPECT_THAT((std::vector{of(frame_kind::command, put), of(frame_kind::local, get),
+                           of(frame_kind::query, query("job_show: 1")),
+                           of(frame_kind::command, command("who {}") + put),
+                           of(frame_kind::query, get + query("who { node: 1 }")),
+                           of(frame_kind::query, query("vm_list {}") + get),
+                           of(frame_kind::command, put + command("quota_delete: 'a'")),
+                           of(frame_kind::query,
+                              get + "\x1a\x05"),  // it would swallow what is put behind it
+                           of(frame_kind::query, get + std::string(2, '\0'))}),
+              ElementsAre(subject::key_write, subject::key_read, subject::other, subject::forged,
+                          subject::forged, subject::unreadable, subject::unreadable,
+                          subject::unreadable, subject::unreadable));
+}
+
+}  // namespace
+}  // namespace blixard::state

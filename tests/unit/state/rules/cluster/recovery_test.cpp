@@ -1,0 +1,225 @@
+// Claims about a state that goes on in another cluster: nothing is lost, no number comes again.
+#include <gtest/gtest.h>
+
+#include "messages/domain/vm_replicas.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/rules/cluster/recovery.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using testing::fixture;
+using testing::GiB;
+
+constexpr cluster_id former{0xABCD};
+
+/// Three nodes, and keys, a quota and answers to find again.
+struct founding_test : ::testing::Test {
+  fixture f;
+  void SetUp() override {
+    for (const std::uint64_t id : {1, 2, 3}) come(id, 1);
+  }
+  void come(std::uint64_t id, std::uint64_t incarnation) {
+    auto n = fixture::node_of(id);
+    n.set_incarnation(incarnation);
+    n.set_level(limits::level);
+    n.set_disk(100 + id);
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+  }
+  void raise() {
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(testing::tested_level());
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  void create(const std::string& name, std::uint64_t node, std::uint64_t disk_bytes = 0,
+              std::uint32_t copies = 0) {
+    auto spec = fixture::spec_of(name);
+    spec.set_disk_bytes(disk_bytes);
+    spec.set_copies(copies);
+    ASSERT_EQ(code_of(f.create(spec, node)), errc::ok);
+    f.observe(name, pb::PHASE_RUNNING);
+  }
+  pb::Answer start(const std::string& name, bool accept_loss) {
+    pb::Command c;
+    c.mutable_vm_action()->set_name(name);
+    c.mutable_vm_action()->set_action(pb::VM_START);
+    c.mutable_vm_action()->set_accept_loss(accept_loss);
+    return f.run(c);
+  }
+  void survive(std::uint64_t self, bool keeps_directory = true) {
+    f.sm.begin_cluster(
+        {.former = former, .member = node_id{self}, .keeps_directory = keeps_directory});
+  }
+};
+
+TEST_F(founding_test, keys_quotas_and_remembered_answers_stay) {
+  raise();
+  auto put = fixture::put_command("k", "v");
+  put.set_client("c");
+  put.set_seq(7);
+  const auto first = f.run(put);
+  pb::Command quota;
+  quota.mutable_quota_set()->mutable_quota()->set_tenant("acme");
+  quota.mutable_quota_set()->mutable_quota()->set_vms(3);
+  f.run(quota);
+  survive(1);
+  EXPECT_EQ(f.get("k").kv().value(), "v");
+  EXPECT_EQ(f.run(put).index(), first.index()) << "the first answer, not a second put";
+  pb::Query q;
+  q.set_quota_show("acme");
+  EXPECT_EQ(f.ask(q).quotas().items(0).vms(), 3);
+}
+
+TEST_F(founding_test, no_index_version_or_vm_number_of_the_former_cluster_comes_again) {
+  create("old", 1);
+  const auto before = f.sm.applied_index();
+  const auto term_before = f.sm.applied_term();
+  survive(1);
+  EXPECT_GT(f.sm.applied_index(), before.plus(1'000'000'000));
+  EXPECT_GT(f.sm.applied_term(), term_before);
+  EXPECT_GT(f.put("k", "v").index(), before.value() + 1'000'000'000);
+  ASSERT_EQ(code_of(f.create("next", 1)), errc::ok);
+  EXPECT_GT(f.vm("next").id(), f.vm("old").id() + 1'000'000'000);
+}
+
+// B is made of what is left of A; then C of a backup of A that is older than B.
+TEST(first_number, lies_behind_whatever_clusters_gave_out_that_the_state_knows_nothing_of) {
+  constexpr std::int64_t now = first_ms + 1'000'000'000;
+  constexpr std::int64_t day = 24 * 3600 * 1000;
+  const auto b = first_number(5'000, now);
+  const auto c = first_number(4'000, now + day);
+  EXPECT_GT(c, b + 100 * day) << "of 100 entries each millisecond";
+  EXPECT_GT(first_number(0, now + 2 * day), c + 100 * day) << "of a disk that had got nothing";
+}
+
+TEST(first_number, goes_on_far_behind_what_is_known_where_the_clock_is_wrong) {
+  const auto known = first_number(0, first_ms + 1'000'000'000);
+  for (const std::int64_t clock : {std::int64_t{0}, first_ms, first_ms + 1'000'000}) {
+    EXPECT_GT(first_number(known, clock), known + 1'000'000'000);
+    EXPECT_LT(first_number(known, clock), 1ULL << 53);
+  }
+  EXPECT_LT(first_number(known, INT64_MAX / 2), 1ULL << 53) << "exact in JSON";
+}
+
+TEST_F(founding_test, nobody_knows_what_the_others_run_before_their_leases_are_over) {
+  EXPECT_FALSE(f.sm.former_nodes_may_run());
+  survive(1);
+  EXPECT_TRUE(f.sm.former_nodes_may_run());
+  machine again;
+  ASSERT_TRUE(again.load(f.sm.view().encode({cluster_id{5}, {}}).bytes()));
+  EXPECT_TRUE(again.former_nodes_may_run());
+  const auto over = f.node_down(0);
+  EXPECT_EQ(code_of(*over.answer), errc::ok);
+  EXPECT_FALSE(f.sm.former_nodes_may_run());
+  EXPECT_EQ(code_of(*f.node_down(0).answer), errc::not_found);
+}
+
+TEST_F(founding_test, the_others_have_left_once_their_leases_are_over_and_their_vms_are_free) {
+  raise();
+  create("web", 2);
+  create("db", 3, GiB);
+  create("here", 1, GiB, 1);
+  const auto generation = f.vm("here").generation();
+  survive(1);
+  EXPECT_EQ(f.node(2).state(), pb::NODE_DRAINING) << "it may still run what it ran";
+  EXPECT_EQ(f.vm("web").node(), 2);
+  f.node_down(2);
+  f.node_down(3);
+  EXPECT_EQ(f.node(2).state(), pb::NODE_LEFT);
+  EXPECT_EQ(f.vm("web").phase(), pb::PHASE_PENDING);
+  EXPECT_EQ(f.vm("db").reason(), "its disk is on node 3, which was removed");
+  EXPECT_EQ(f.vm("here").node(), 1);
+  EXPECT_EQ(f.vm("here").generation(), generation) << "a run that the node saw end has ended";
+}
+
+TEST_F(founding_test, a_node_that_had_left_may_be_the_one_that_goes_on) {
+  raise();
+  pb::ConfChange change;
+  auto& one = *change.add_changes();
+  one.set_op(pb::CONF_REMOVE);
+  one.set_node(3);
+  f.apply_bytes(change.SerializeAsString(), entry_kind::conf);
+  f.node_down(3);
+  ASSERT_EQ(f.node(3).state(), pb::NODE_LEFT);
+  survive(3, false);
+  come(3, 2);
+  EXPECT_EQ(f.node(3).state(), pb::NODE_READY);
+  EXPECT_EQ(code_of(f.create("web")), errc::ok);
+  EXPECT_EQ(f.vm("web").node(), 3);
+}
+
+TEST_F(founding_test, a_vm_that_ran_elsewhere_has_no_generation_that_may_be_known_there) {
+  create("web", 2);
+  create("here", 1);
+  const auto web = f.vm("web").generation();
+  const auto here = f.vm("here").generation();
+  survive(1, false);
+  EXPECT_GT(f.vm("web").generation(), web + 1'000'000'000);
+  EXPECT_GT(f.vm("here").generation(), here + 1'000'000'000) << "the directory is lost, too";
+}
+
+// Its ids are made from the cluster's id, which is another one from here on.
+TEST_F(founding_test, a_vm_of_the_first_release_finds_the_disk_that_it_had) {
+  create("db", 1, GiB);
+  ASSERT_TRUE(f.vm("db").uuid().empty());
+  const auto vm = f.vm("db");
+  survive(1);
+  EXPECT_EQ(f.vm("db").uuid(),
+            made_uuid(former, vm_id{vm.id()}, vm.created_index(), made_for::machine));
+  ASSERT_EQ(f.vm("db").disks_size(), 1);
+  EXPECT_EQ(f.vm("db").disks(0).id(),
+            made_uuid(former, vm_id{vm.id()}, vm.created_index(), made_for::disk));
+  EXPECT_EQ(f.vm("db").disks(0).copies(0).node(), 1) << "it binds, as from level 1 on";
+}
+
+TEST_F(founding_test, recovered_clusters_are_known_to_have_ended_and_those_of_a_backup_are_not) {
+  const auto ended = [&] { return ended_clusters(*f.sm.inventory()); };
+  EXPECT_TRUE(ended().empty());
+  survive(1);
+  EXPECT_EQ(ended(), std::vector{former});
+  come(4, 1);
+  f.sm.begin_cluster({.former = cluster_id{7}, .member = node_id{1}, .keeps_directory = true});
+  EXPECT_EQ(ended(), (std::vector{former, cluster_id{7}})) << "of nodes 2 and 3, and of 4";
+  survive(1, false);
+  EXPECT_TRUE(ended().empty());
+}
+
+TEST_F(founding_test, a_disk_with_copies_is_started_from_when_all_of_them_can_be_compared) {
+  raise();
+  create("db", 1, GiB);
+  ASSERT_EQ(f.vm("db").disks(0).copies_size(), 2);
+  const auto other = f.vm("db").disks(0).copies(1).node();
+  const auto known = f.vm("db").copies_generation();
+  survive(1);
+  EXPECT_GT(f.vm("db").copies_generation(), known + 1'000'000'000);
+  EXPECT_EQ(f.vm("db").phase(), pb::PHASE_PENDING);
+  f.node_down(2);
+  f.node_down(3);
+  EXPECT_EQ(code_of(f.place(f.vm("db").id(), f.vm("db").generation(), 1)), errc::unplaceable);
+  const auto said = "the copy of its disk on node " + std::to_string(other) +
+                    " may be the newest and must be checked first";
+  EXPECT_EQ(f.vm("db").reason(), said);
+  EXPECT_NE(f.vm("db").fix().find("--accept-loss"), std::string::npos) << f.vm("db").fix();
+  EXPECT_EQ(code_of(start("db", false)), errc::unplaceable);
+  EXPECT_EQ(code_of(start("db", true)), errc::ok);
+  EXPECT_EQ(f.vm("db").node(), 1);
+  EXPECT_EQ(copy_on(f.vm("db"), node_id{other}), nullptr);
+}
+
+TEST_F(founding_test, what_comes_of_it_is_a_state_like_any_other) {
+  create("web", 2);
+  create("db", 3, GiB);
+  f.put("k", "v");
+  survive(1);
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+  const snapshot_context context{cluster_id{5}, {}};
+  machine again;
+  ASSERT_TRUE(again.load(f.sm.view().encode(context).bytes()));
+  EXPECT_EQ(again.digest(), f.sm.digest());
+}
+
+}  // namespace
+}  // namespace blixard::state

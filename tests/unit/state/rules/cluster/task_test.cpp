@@ -1,0 +1,432 @@
+// Claims about tasks: what is listed, how each kind ends, who sees and who cancels.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+#include <vector>
+
+#include "runtime/state/rules/cluster/recovery.hpp"
+#include "runtime/state/rules/cluster/tasks.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::from_text;
+using testing::GiB;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+/// Three nodes, as incarnations 100, 200 and 300.
+struct tasks : testing::named_disks {
+  void SetUp() override {
+    named_disks::SetUp();
+    if (testing::tested_level() < tasks_level) GTEST_SKIP() << "there are none at this level";
+  }
+
+  template <class Message>
+  static Message typed(const std::string& text, const std::string& name) {
+    auto out = from_text<Message>(text);
+    if (!name.empty()) out.mutable_who()->set_name(name);
+    return out;
+  }
+  pb::Answer give(const std::string& text, const std::string& name = {}) {
+    return f.run(typed<pb::Command>(text, name));
+  }
+  /// As a node answers.
+  pb::Answer look(const std::string& text, const std::string& name = {}) {
+    const auto q = typed<pb::Query>(text, name);
+    pb::Answer a;
+    if (const auto why = f.sm.refusal_of(q))
+      refuse(a, why->code, why->message, why->hint);
+    else
+      a = f.ask(q);
+    return a;
+  }
+  std::vector<std::string> listed(const std::string& filter = {}, const std::string& name = {}) {
+    const auto a = look("task_list { " + filter + " }", name);
+    std::vector<std::string> out;
+    for (const auto& t : a.tasks().items()) out.push_back(t.what());
+    return out;
+  }
+  pb::Task shown(std::uint64_t id) {
+    const auto a = look("task_show: " + std::to_string(id));
+    EXPECT_EQ(a.tasks().items_size(), 1) << a.message();
+    return a.tasks().items().empty() ? pb::Task{} : a.tasks().items(0);
+  }
+  /// The sentences of the events of tasks, without those of commands that changed nothing.
+  std::vector<std::string> told() {
+    const auto a = look("event_list { noun: 'task' }");
+    std::vector<std::string> out;
+    for (const auto& e : a.events().items())
+      if (e.why().code() != pb::Why::COMMAND) out.push_back(words::say(e.why()));
+    return out;
+  }
+  std::string last_told() {
+    const auto all = told();
+    return all.empty() ? std::string{} : all.back();
+  }
+
+  static std::string job(const std::string& more) {
+    return "task_begin { task { node: 1 incarnation: 100 " + more + " } }";
+  }
+  std::uint64_t begin(const std::string& more = "kind: IMAGE name: 'debian'",
+                      const std::string& name = {}) {
+    const auto a = give(job(more), name);
+    EXPECT_EQ(a.message(), "");
+    return a.index();
+  }
+  pb::Answer add_image(std::uint64_t task, char content = 'a') {
+    return give("image_add { node: 1 task: " + std::to_string(task) +
+                " image { name: 'debian' files { hash: '" + std::string(32, content) +
+                "' disk_bytes: 1 format: 'raw' } } }");
+  }
+  pb::Answer cancel(std::uint64_t id, const std::string& name = {}) {
+    return give("task_cancel: " + std::to_string(id), name);
+  }
+  void ends(std::uint64_t id, errc how, const std::string& message = {}) {
+    EXPECT_EQ(give("task_say { id: " + std::to_string(id) + " ended: true error: " +
+                   std::to_string(static_cast<int>(how)) + " message: '" + message + "' }")
+                  .message(),
+              "");
+  }
+  bool has_image() { return look("image_show: 'debian'").error() == 0; }
+
+  /// Without a disk, on node 1.
+  void runs(const std::string& name) {
+    ASSERT_EQ(f.create(name, 1).vm().node(), 1U);
+    f.observe(name, pb::PHASE_RUNNING);
+  }
+  /// As the leader does it for a drain.
+  std::uint64_t send_away(const std::string& name) {
+    return give("vm_move { name: '" + name + "' anywhere: true }").index();
+  }
+  void has_left(const std::string& name) {
+    auto one = f.one_of(name, pb::PHASE_STOPPED);
+    f.report(1, one);
+    ASSERT_NE(f.vm(name).node(), 1U);
+  }
+  std::uint64_t drain(std::uint64_t node = 1, const std::string& name = {}) {
+    return give("node_drain { node: " + std::to_string(node) + " drain: true }", name).index();
+  }
+};
+
+// ---------------------------------------------------------------- jobs
+
+TEST_F(tasks, a_job_says_who_since_when_and_how_far) {
+  f.clock_ms = 5000;
+  const auto id = begin("kind: IMAGE name: 'debian'", "alice");
+  give("task_say { id: " + std::to_string(id) +
+       " progress { step: COPYING done: 43 total: 100 } }");
+  const auto t = shown(id);
+  EXPECT_EQ(t.what(), "image add debian");
+  EXPECT_EQ(t.by(), "alice");
+  EXPECT_EQ(t.since_ms(), 5000);
+  EXPECT_EQ(t.node(), 1U);
+  EXPECT_EQ(t.percent(), 43U);
+}
+
+TEST_F(tasks, an_image_ends_its_task_in_the_same_entry_and_may_be_added_again) {
+  const auto id = begin();
+  EXPECT_EQ(code_of(add_image(id)), errc::ok);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_EQ(code_of(add_image(id)), errc::ok) << "its answer was lost";
+  ends(id, errc::ok);
+  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is done"));
+  const auto gone = look("task_show: " + std::to_string(id));
+  EXPECT_EQ(code_of(gone), errc::not_found);
+  EXPECT_THAT(gone.hint(), HasSubstr("event list --from " + std::to_string(id)));
+}
+
+TEST_F(tasks, a_job_ends_with_the_reason_when_its_node_dies_or_is_started_again) {
+  const auto first = begin();
+  come(1, 100);
+  EXPECT_EQ(listed().size(), 1U) << "the same process has said something new";
+  f.node_down(1, 100);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_EQ(code_of(add_image(first)), errc::invalid_state) << "it was only cut off";
+  EXPECT_FALSE(has_image());
+  EXPECT_EQ(code_of(give(job("kind: IMAGE"))), errc::conflict);
+  EXPECT_EQ(last_told(), "image add debian has failed: node 1 is down");
+
+  give("task_begin { task { node: 2 incarnation: 200 kind: BACKUP vm: 'db' tenant: 'shop' } }");
+  auto restarted = f.node(2);
+  restarted.set_incarnation(201);
+  f.register_node(restarted);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_EQ(last_told(), "backup of shop/db has failed: node 2 was started again");
+}
+
+TEST_F(tasks, a_beginning_that_is_said_again_is_one_task_also_behind_its_end) {
+  const auto again = [&] { return give("client: 'n' seq: 1 " + job("kind: IMAGE name: 'a'")); };
+  const auto id = again().tasks().items(0).id();
+  EXPECT_EQ(again().tasks().items(0).id(), id);
+  ends(id, errc::disk_full, "no space");
+  EXPECT_EQ(again().tasks().items(0).id(), id);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_THAT(told(), ElementsAre("image add a has begun", "image add a has failed: no space"));
+}
+
+TEST_F(tasks, of_a_cancel_and_an_end_the_first_in_the_log_wins) {
+  const auto late = begin();
+  EXPECT_EQ(code_of(cancel(late)), errc::ok);
+  EXPECT_EQ(code_of(add_image(late)), errc::cancelled);
+  EXPECT_FALSE(has_image());
+  ends(late, errc::cancelled);
+
+  const auto early = begin();
+  EXPECT_EQ(code_of(add_image(early)), errc::ok);
+  EXPECT_EQ(code_of(cancel(early)), errc::not_found);
+  EXPECT_TRUE(has_image());
+  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is told to stop",
+                                  "image add debian was cancelled", "image add debian has begun",
+                                  "image add debian is done"));
+}
+
+TEST_F(tasks, one_whose_node_is_away_is_shown_as_cancelled_until_that_is_declared_down) {
+  const auto id = begin();
+  cancel(id);
+  EXPECT_EQ(code_of(cancel(id)), errc::ok);
+  EXPECT_TRUE(shown(id).cancelled());
+  f.node_down(1, 100);
+  EXPECT_THAT(told(), ElementsAre("image add debian has begun", "image add debian is told to stop",
+                                  "image add debian was cancelled: node 1 is down"));
+}
+
+TEST_F(tasks, of_two_that_add_one_name_the_second_fails) {
+  const auto first = begin();
+  const auto second = begin();
+  EXPECT_EQ(code_of(add_image(first, 'a')), errc::ok);
+  const auto refused = add_image(second, 'b');
+  EXPECT_EQ(code_of(refused), errc::already_exists);
+  ends(second, code_of(refused), "there is an image");
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_EQ(last_told(), "image add debian has failed: there is an image");
+}
+
+TEST_F(tasks, jobs_are_in_a_snapshot_and_end_with_their_cluster) {
+  const auto id = begin();
+  runs("web");
+  const auto drained = drain();
+  const auto moved = send_away("web");
+  const auto digest = f.sm.digest();
+  ASSERT_TRUE(f.sm.load(f.sm.view().encode({}).bytes()));
+  EXPECT_EQ(f.sm.digest(), digest);
+  for (const auto each : {id, drained, moved}) EXPECT_EQ(shown(each).id(), each);
+  f.sm.begin_cluster({.member = node_id{1}});
+  EXPECT_THAT(listed("only_jobs: true"), IsEmpty());
+}
+
+TEST_F(tasks, there_are_no_more_jobs_than_their_limit) {
+  const auto c = typed<pb::Command>(job("kind: IMAGE"), {});
+  for (std::size_t i = 0; i < task_rows_max; ++i) ASSERT_EQ(f.run(c).error(), 0U);
+  EXPECT_EQ(code_of(f.run(c)), errc::quota_exceeded);
+}
+
+// ---------------------------------------------------------------- drains, moves, copies
+
+TEST_F(tasks, a_drain_counts_its_vms_and_is_over_when_the_last_runs_elsewhere) {
+  for (const auto* name : {"a", "b"}) runs(name);
+  const auto id = drain(1, "bob");
+  EXPECT_NE(drain(1, "alice"), id);
+  EXPECT_THAT(listed(), ElementsAre("drain node 1")) << "the same command finds the same task";
+  const auto move = shown(send_away("a"));
+  EXPECT_EQ(move.part_of(), id);
+  EXPECT_EQ(move.by(), "bob");
+  EXPECT_THAT(move.waiting(), ElementsAre("shuts down on node 1"));
+  EXPECT_THAT(shown(id).waiting(),
+              ElementsAre("a moves to node " + std::to_string(move.to()), "b waits for its turn"));
+  has_left("a");
+  f.observe("a", pb::PHASE_RUNNING);
+  come(1, 100);
+  const auto half = shown(id);
+  EXPECT_EQ(half.by(), "bob");
+  EXPECT_EQ(std::pair(half.vms_done(), half.vms()), std::pair(std::uint64_t{1}, std::uint64_t{2}));
+  EXPECT_EQ(half.percent(), 50U);
+  send_away("b");
+  has_left("b");
+  f.observe("b", pb::PHASE_RUNNING);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_TRUE(f.node(1).draining()) << "it gets no new VMs";
+  EXPECT_THAT(told(), ElementsAre("drain node 1 has begun", "drain node 1 is done"));
+}
+
+TEST_F(tasks, a_drain_that_is_cancelled_half_way_leaves_no_vm_in_between) {
+  for (const auto* name : {"gone", "going", "here"}) runs(name);
+  const auto id = drain();
+  send_away("gone");
+  has_left("gone");
+  const auto where = f.vm("gone").node();
+  const auto part = cancel(send_away("going"));
+  EXPECT_EQ(code_of(part), errc::invalid_state);
+  EXPECT_EQ(part.hint(), "`task cancel " + std::to_string(id) + "` ends the drain");
+  const auto late = f.one_of("going", pb::PHASE_STOPPED);
+
+  EXPECT_EQ(code_of(cancel(id)), errc::ok);
+  f.report(1, late);
+  EXPECT_EQ(f.vm("gone").node(), where);
+  for (const auto* name : {"going", "here"}) {
+    EXPECT_EQ(f.vm(name).node(), 1U);
+    EXPECT_EQ(f.vm(name).move_to(), 0U);
+    EXPECT_EQ(f.vm(name).desired(), pb::DESIRED_RUNNING);
+  }
+  EXPECT_EQ(f.node(1).state(), pb::NODE_READY);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_EQ(last_told(), "drain node 1 was cancelled");
+}
+
+TEST_F(tasks, the_drain_of_a_dead_node_names_the_vms_that_wait_for_its_disks) {
+  create_vm("db", GiB, 'a', 1);
+  run_well("db");
+  const auto node = f.vm("db").node();
+  ASSERT_EQ(f.create("web", node).vm().node(), node);
+  const auto id = drain(node);
+  f.node_down(node, node * 100);
+  f.place(f.vm("web").id(), f.vm("web").generation(), node % 3 + 1);
+  f.observe("web", pb::PHASE_RUNNING);
+  EXPECT_THAT(shown(id).waiting(), ElementsAre("node " + std::to_string(node) + " is down",
+                                               "db cannot start: its disk is on the node"));
+  EXPECT_EQ(shown(id).vms_done(), 1U);
+  act("db", pb::VM_DELETE);
+  EXPECT_THAT(listed(), IsEmpty());
+  EXPECT_THAT(last_told(), HasSubstr("is done"));
+}
+
+TEST_F(tasks, a_drain_names_first_what_is_stuck_and_counts_what_it_does_not_name) {
+  auto node = fixture::node_of(1, 64, 64 * GiB);
+  node.set_incarnation(100);
+  node.set_disk(100);
+  node.set_level(limits::level);
+  f.register_node(node);
+  for (int i = 0; i < 12; ++i) runs("vm" + std::to_string(i));
+  give("vm_create { spec { name: 'pinned' placement { node: 1 } } decision { node: 1 } }");
+  give("vm_create { spec { name: 'large' vcpus: 20 } decision { node: 1 } }");
+  const auto t = shown(drain());
+  ASSERT_EQ(t.waiting_size(), 10);
+  EXPECT_EQ(t.waiting(0), "pinned is pinned to the node");
+  EXPECT_EQ(t.waiting(1), "large fits on no other node");
+  EXPECT_EQ(t.more_waits(), 4U);
+}
+
+TEST_F(tasks, a_move_has_the_percent_of_its_copy_and_can_be_cancelled) {
+  create_vm("db", GiB, 'a', 1);
+  run_well("db");
+  const auto from = f.vm("db").node();
+  const auto to = std::to_string(from % 3 + 1);
+  const auto id = give("vm_move { name: 'db' to: " + to + " }", "alice").index();
+  give("copies_change { vm: 1 node: " + std::to_string(from) + " copy: " + to +
+       " percent: 80 generation: " + std::to_string(f.vm("db").copies_generation()) + " }");
+  EXPECT_THAT(listed(), ElementsAre("move db to node " + to)) << "its copy is no task beside it";
+  EXPECT_EQ(shown(id).percent(), 80U);
+  EXPECT_EQ(shown(id).by(), "alice");
+  EXPECT_EQ(code_of(cancel(id)), errc::ok);
+  EXPECT_EQ(f.vm("db").move_to(), 0U);
+  EXPECT_EQ(f.vm("db").events().rbegin()->why().code(), pb::Why::MOVE_CANCELLED);
+  EXPECT_EQ(code_of(cancel(id)), errc::not_found);
+}
+
+TEST_F(tasks, a_copy_is_listed_until_it_is_in_sync_with_the_node_that_it_waits_for) {
+  create_vm("db", GiB);
+  run_well("db");
+  EXPECT_THAT(listed(), IsEmpty());
+  const auto other = f.vm("db").disks(0).copies(1).node();
+  const auto node = "node " + std::to_string(other);
+  f.node_down(other, other * 100);
+  ASSERT_EQ(say("db", change::OUT, other), errc::ok);
+  const auto t = look("task_list {}").tasks().items(0);
+  EXPECT_EQ(t.what(), "copy of db for " + node);
+  EXPECT_EQ(t.id(), 0U);
+  EXPECT_THAT(t.waiting(), ElementsAre(node + " is down"));
+  ASSERT_EQ(say("db", change::IN_SYNC, other), errc::ok);
+  EXPECT_THAT(listed(), IsEmpty());
+}
+
+TEST_F(tasks, a_comparison_of_copies_is_one) {
+  create_vm("db", GiB);
+  run_well("db");
+  const auto id = give("disk_verify { name: 'db' }", "alice").index();
+  EXPECT_EQ(shown(id).what(), "disk verify db");
+  EXPECT_EQ(shown(id).by(), "alice");
+  EXPECT_EQ(code_of(cancel(id)), errc::ok);
+  EXPECT_FALSE(f.vm("db").has_verifying());
+  EXPECT_THAT(listed(), IsEmpty());
+}
+
+// ---------------------------------------------------------------- lists, rights
+
+TEST_F(tasks, pages_leave_out_none_and_filters_keep_theirs) {
+  constexpr int many = 250;  // several steps of a listing
+  for (int i = 0; i < many; ++i)
+    begin("kind: BACKUP tenant: 'shop' vm: 'v" + std::to_string(i) + "'");
+  create_vm("db", GiB);
+  act("db", pb::VM_START);
+  std::vector<std::string> all;
+  for (std::string after;;) {
+    const auto page = look("task_list { limit: 100 after: '" + after + "' }").tasks();
+    for (const auto& t : page.items()) all.push_back(t.what());
+    after = page.next();
+    if (!page.truncated()) break;
+  }
+  EXPECT_EQ(all.size(), many + 1U);
+  EXPECT_EQ(all, listed());
+  EXPECT_THAT(listed("tenant: 'shop' vm: 'v7'"), ElementsAre("backup of shop/v7"));
+  EXPECT_THAT(listed("kinds: COPY"), ElementsAre(all.back()));
+  EXPECT_THAT(listed("tenant: 'shop' node: 2"), IsEmpty());
+}
+
+TEST_F(tasks, viewers_see_their_tenants_and_cancelling_takes_what_starting_took) {
+  runs("web");
+  const auto own = begin("kind: SNAPSHOT name: 's' vm: 'db' tenant: 'shop'");
+  const auto others = begin("kind: BACKUP vm: 'db' tenant: 'crm'");
+  const auto url = begin("kind: IMAGE name: 'u' tenant: 'shop' source: FROM_URL");
+  const auto path = begin("kind: IMAGE name: 'p' tenant: 'shop' source: FROM_NODE");
+  const auto backup = begin("kind: CLUSTER_BACKUP");
+  const auto drained = drain();
+  for (const auto* grant :
+       {"'viewer' tenant: 'shop' role: ROLE_VIEWER", "'shop' tenant: 'shop' role: ROLE_ADMIN",
+        "'all' tenant: '*' role: ROLE_OPERATOR"})
+    give("access_set { name: " + std::string{grant} + " }");
+  EXPECT_THAT(listed({}, "viewer"),
+              ElementsAre("snapshot s of shop/db", "image add u", "image add p"));
+  EXPECT_EQ(listed({}, "all").size(), 6U);
+  for (const auto hidden : {others, backup, drained}) {
+    EXPECT_EQ(code_of(look("task_show: " + std::to_string(hidden), "shop")), errc::not_found);
+    EXPECT_EQ(code_of(cancel(hidden, "shop")), errc::not_found);
+  }
+  EXPECT_EQ(code_of(cancel(own, "viewer")), errc::permission_denied);
+  EXPECT_EQ(code_of(cancel(own, "shop")), errc::ok);
+  EXPECT_EQ(code_of(cancel(url, "shop")), errc::permission_denied);
+  for (const auto id : {url, others, drained}) EXPECT_EQ(code_of(cancel(id, "all")), errc::ok);
+  for (const auto id : {path, backup}) {
+    EXPECT_EQ(code_of(cancel(id, "all")), errc::permission_denied);
+    EXPECT_EQ(code_of(cancel(id, "admin")), errc::ok) << "without a row of '*'";
+  }
+  EXPECT_EQ(code_of(give(job("kind: BACKUP tenant: 'crm'"), "shop")), errc::permission_denied);
+}
+
+TEST(tasks_of_level_1, a_drain_is_listed_without_an_id_and_leaves_the_state_as_it_was) {
+  fixture f;
+  auto node = fixture::node_of(1);
+  node.set_level(limits::level);
+  f.register_node(node);
+  pb::Command c;
+  c.mutable_cluster_level()->set_level(1);
+  f.run(c);
+  f.create("web", 1);
+  c.mutable_node_drain()->set_node(1);
+  c.mutable_node_drain()->set_drain(true);
+  f.run(c);
+  EXPECT_FALSE(f.node(1).has_drain());
+  pb::Query q;
+  q.mutable_task_list();
+  const auto all = f.ask(q).tasks();
+  ASSERT_EQ(all.items_size(), 1);
+  EXPECT_EQ(all.items(0).what(), "drain node 1");
+  EXPECT_EQ(all.items(0).id(), 0U);
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,391 @@
+// Claims about images: what disks begin as, who has the files, when an image can go.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "runtime/state/core/level.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::GiB;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+struct images : ::testing::Test {
+  fixture f;
+  void SetUp() override {
+    for (const std::uint64_t id : {1, 2}) {
+      auto n = fixture::node_of(id);
+      n.set_level(limits::level);
+      ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+    }
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(testing::tested_level());
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+    ASSERT_EQ(code_of(add("debian", 'a')), errc::ok);
+  }
+  pb::Answer add(const std::string& name, char hash, std::uint64_t disk_bytes = 2 * GiB) {
+    pb::Command c;
+    c.mutable_image_add()->set_node(1);
+    auto& image = *c.mutable_image_add()->mutable_image();
+    image.set_name(name);
+    auto& file = *image.add_files();
+    file.set_hash(std::string(32, hash));
+    file.set_bytes(GiB);
+    file.set_disk_bytes(disk_bytes);
+    file.set_format("qcow2");
+    return f.run(c);
+  }
+  pb::Answer remove(const std::string& name) {
+    pb::Command c;
+    c.set_image_delete(name);
+    return f.run(c);
+  }
+  pb::Answer restore(const std::string& vm, const std::string& image) {
+    pb::Command c;
+    c.mutable_snapshot_restore()->set_vm(vm);
+    c.mutable_snapshot_restore()->set_image(image);
+    return f.run(c);
+  }
+  pb::Answer create(const std::string& image, std::uint64_t disk_bytes = 0) {
+    auto spec = fixture::spec_of("web");
+    spec.set_image(image);
+    spec.set_disk_bytes(disk_bytes);
+    spec.set_desired(pb::DESIRED_STOPPED);
+    return f.create(spec);
+  }
+  std::vector<std::uint64_t> nodes_of(const std::string& name) const {
+    pb::Query q;
+    q.set_image_show(name);
+    const auto a = f.ask(q);
+    const auto& nodes = a.images().items(0).files(0).nodes();
+    return {nodes.begin(), nodes.end()};
+  }
+};
+
+TEST_F(images, give_a_vm_a_disk_that_begins_as_them) {
+  const auto made = create("debian").vm();
+  EXPECT_EQ(made.spec().disk_bytes(), 2 * GiB) << "without a size it has the image's";
+  EXPECT_EQ(made.spec().backend(), pb::BACKEND_QEMU);
+  ASSERT_EQ(made.disks_size(), 1);
+  EXPECT_EQ(made.disks(0).base(), std::string(32, 'a'));
+  EXPECT_EQ(made.disks(0).base_format(), "qcow2");
+}
+
+TEST_F(images, taken_of_a_vm_may_be_named_with_it_and_with_no_other) {
+  ASSERT_EQ(code_of(create("debian")), errc::ok);
+  const auto add_of = [&](const std::string& name, const std::string& vm, char hash) {
+    pb::Command c;
+    c.mutable_image_add()->set_node(1);
+    auto& image = *c.mutable_image_add()->mutable_image();
+    image.set_name(name);
+    if (!vm.empty()) {
+      image.mutable_source()->set_vm(vm);
+      image.mutable_source()->set_tenant("default");
+    }
+    auto& file = *image.add_files();
+    file.set_hash(std::string(32, hash));
+    file.set_disk_bytes(GiB);
+    file.set_format("qcow2");
+    return code_of(f.run(c));
+  };
+  EXPECT_EQ(add_of("web@before", "web", 'x'),
+            testing::tested_level() >= named_with_vm_level ? errc::ok : errc::invalid_argument);
+  EXPECT_EQ(code_of(restore("web", "before")),
+            testing::tested_level() >= named_with_vm_level ? errc::ok : errc::not_found);
+  EXPECT_EQ(add_of("db@before", "web", 'y'), errc::invalid_argument) << "that is of db";
+  EXPECT_EQ(add_of("web@before", "", 'z'), errc::invalid_argument) << "no snapshot at all";
+  EXPECT_EQ(add_of("acme/web@before", "web", 'z'), errc::invalid_argument) << "another tenant's";
+}
+
+TEST_F(images, are_booted_with_a_seed_also_where_nothing_is_asked_for) {
+  EXPECT_EQ(create("debian").vm().spec().has_first_boot(), testing::tested_level() >= seed_level);
+  auto spec = fixture::spec_of("plain");
+  EXPECT_FALSE(f.create(spec).vm().spec().has_first_boot()) << "it begins as no image";
+}
+
+TEST_F(images, with_a_system_boot_it_and_no_other_one_instead) {
+  if (testing::tested_level() < own_system_level) GTEST_SKIP() << "there the default guest boots";
+  const auto add_with = [&](const std::string& name, char hash, pb::Firmware firmware) {
+    pb::Command c;
+    c.mutable_image_add()->set_node(1);
+    auto& image = *c.mutable_image_add()->mutable_image();
+    image.set_name(name);
+    image.set_firmware(firmware);
+    auto& file = *image.add_files();
+    file.set_hash(std::string(32, hash));
+    file.set_disk_bytes(GiB);
+    file.set_format("raw");
+    return f.run(c);
+  };
+  ASSERT_EQ(code_of(add_with("windows", 'w', pb::FIRMWARE_UEFI)), errc::ok);
+  ASSERT_EQ(code_of(add_with("data", 'd', pb::FIRMWARE_NONE)), errc::ok);
+  ASSERT_EQ(code_of(create("data")), errc::ok) << "it is a disk of data";
+  EXPECT_FALSE(f.vm("web").spec().boots_own_disk());
+  f.act("web", pb::VM_DELETE);
+  auto with_kernel = fixture::spec_of("own");
+  with_kernel.set_image("windows");
+  with_kernel.mutable_qemu()->set_kernel("/boot/vmlinuz");
+  EXPECT_EQ(code_of(f.create(with_kernel)), errc::ok);
+  EXPECT_TRUE(f.vm("own").spec().boots_own_disk()) << "never the default guest";
+  ASSERT_EQ(code_of(create("debian")), errc::ok) << "nobody has looked: its node does";
+  EXPECT_TRUE(f.vm("web").spec().boots_own_disk());
+}
+
+TEST_F(images, of_a_vm_that_boots_a_kernel_make_clones_that_boot_it) {
+  if (testing::tested_level() < own_system_level) GTEST_SKIP() << "there the default guest boots";
+  auto spec = fixture::spec_of("first");
+  spec.set_disk_bytes(GiB);
+  spec.mutable_qemu()->set_kernel("/boot/vmlinuz");
+  spec.mutable_qemu()->set_append("root=/dev/vda");
+  ASSERT_EQ(code_of(f.create(spec)), errc::ok);
+  pb::Command c;
+  auto& taken = *c.mutable_image_add();
+  taken.set_node(1);
+  taken.mutable_image()->set_name("before");
+  taken.mutable_image()->mutable_source()->set_vm_id(f.vm("first").id());
+  auto& file = *taken.mutable_image()->add_files();
+  file.set_hash(std::string(32, 's'));
+  file.set_disk_bytes(GiB);
+  file.set_format("raw");
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  const auto clone = create("before").vm().spec();
+  EXPECT_EQ(clone.qemu().kernel(), "/boot/vmlinuz");
+  EXPECT_EQ(clone.qemu().append(), "root=/dev/vda");
+  EXPECT_TRUE(clone.boots_own_disk());
+}
+
+TEST_F(images, can_go_once_the_disks_that_begin_as_them_are_made) {
+  if (testing::tested_level() < own_copies_level) GTEST_SKIP() << "there the VM has to go first";
+  ASSERT_EQ(code_of(create("debian")), errc::ok);
+  const auto refused = remove("debian");
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_EQ(refused.hint(), "`vm start web` makes its disk");
+  ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  EXPECT_EQ(remove("debian").hint(), "`wait vm web` waits until it has its disk");
+  auto one = f.one_of("web", pb::PHASE_RUNNING);
+  one.set_disks(1);
+  f.report(f.vm("web").node(), one);
+  ASSERT_FALSE(f.vm("web").disks(0).format().empty()) << "it has been written to";
+  pb::Query q;
+  q.set_image_show("debian");
+  EXPECT_EQ(f.ask(q).images().items(0).used_by_size(), 1);
+  EXPECT_EQ(code_of(remove("debian")), errc::ok);
+  EXPECT_EQ(code_of(f.act("web", pb::VM_STOP)), errc::ok) << "the VM goes on without it";
+}
+
+TEST_F(images, can_go_while_another_one_has_the_same_file) {
+  ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
+  ASSERT_EQ(code_of(create("same")), errc::ok);
+  EXPECT_EQ(code_of(remove("debian")),
+            testing::tested_level() >= own_copies_level ? errc::ok : errc::invalid_state);
+  EXPECT_EQ(code_of(remove("same")), errc::invalid_state);
+  ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  EXPECT_EQ(f.vm("web").disks(0).base(), std::string(32, 'a'));
+}
+
+TEST_F(images, of_a_vm_with_more_disks_begin_a_clone_with_as_many) {
+  pb::Command c;
+  auto& both = *c.mutable_image_add();
+  both.set_node(1);
+  both.mutable_image()->set_name("both");
+  for (const char* disk : {"", "data"}) {
+    auto& file = *both.mutable_image()->add_files();
+    file.set_disk(disk);
+    file.set_hash(std::string(32, *disk == 0 ? 'o' : 'd'));
+    file.set_disk_bytes(2 * GiB);
+    file.set_format("raw");
+  }
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  const auto made = create("both").vm();
+  EXPECT_EQ(made.spec().attached_bytes(), 2 * GiB) << "it counts for quotas and nodes";
+  ASSERT_EQ(made.disks_size(), 2);
+  EXPECT_EQ(made.disks(1).name(), "data-web");
+  EXPECT_EQ(made.disks(1).base(), std::string(32, 'd'));
+  EXPECT_EQ(made.disks(1).bytes(), 2 * GiB);
+  EXPECT_EQ(made.disks(1).id().size(), 16U);
+  EXPECT_NE(made.disks(1).id(), made.disks(0).id());
+  ASSERT_EQ(code_of(restore("web", "both")), errc::ok) << "its disks have other names";
+  EXPECT_EQ(f.sm.vm("default", "web")->disks(1).base(), std::string(32, 'd'));
+
+  auto spec = fixture::spec_of(std::string(59, 'x'));
+  spec.set_image("both");
+  EXPECT_THAT(f.create(spec).message(), HasSubstr("data-xxx")) << "too long for a name";
+  f.act("web", pb::VM_DELETE);
+  pb::Command disk;
+  disk.mutable_disk_create()->set_name("data-web");
+  disk.mutable_disk_create()->set_bytes(GiB);
+  ASSERT_EQ(code_of(f.run(disk)), errc::ok);
+  EXPECT_EQ(code_of(create("both")), errc::already_exists);
+}
+
+/// What a backup is put back by.
+struct passing_image : images {
+  void SetUp() override {
+    images::SetUp();
+    add_passing();
+  }
+  void add_passing() {
+    pb::Command c;
+    auto& image = *c.mutable_image_add()->mutable_image();
+    image.set_name("backup-1");
+    image.set_passing(true);
+    auto& file = *image.add_files();
+    file.set_hash(std::string(32, 'p'));
+    file.set_disk_bytes(GiB);
+    file.set_format("raw");
+    c.mutable_image_add()->set_node(1);
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  /// After its node has asked whether it may go.
+  bool is_there() {
+    pb::Command c;
+    c.mutable_image_files()->set_node(1);
+    c.mutable_image_files()->set_incarnation(1);
+    for (const char* name : {"backup-1", "debian", "none"})
+      c.mutable_image_files()->add_passing(name);
+    EXPECT_EQ(code_of(f.run(c)), errc::ok);
+    EXPECT_EQ(nodes_of("debian"), std::vector<std::uint64_t>{1}) << "that stays";
+    pb::Query q;
+    q.set_image_show("backup-1");
+    return code_of(f.ask(q)) == errc::ok;
+  }
+};
+
+TEST_F(passing_image, goes_when_its_disk_was_written_to) {
+  ASSERT_EQ(code_of(create("backup-1")), errc::ok);
+  EXPECT_TRUE(is_there()) << "the disk is still to be made";
+  ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  f.observe("web", pb::PHASE_STARTING);
+  EXPECT_TRUE(is_there());
+  f.observe("web", pb::PHASE_RUNNING);
+  EXPECT_FALSE(is_there()) << "though the VM names it";
+  f.act("web", pb::VM_RESTART);
+  f.observe("web", pb::PHASE_RUNNING);
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+}
+
+TEST_F(passing_image, of_a_second_restore_waits_for_its_own_vm) {
+  ASSERT_EQ(code_of(create("backup-1")), errc::ok);
+  ASSERT_EQ(code_of(f.act("web", pb::VM_START)), errc::ok);
+  f.observe("web", pb::PHASE_RUNNING);
+  ASSERT_FALSE(is_there());
+  add_passing();
+  EXPECT_TRUE(is_there()) << "though a VM began as the same file";
+}
+
+TEST_F(passing_image, of_which_nothing_was_made_waits_for_a_day) {
+  EXPECT_TRUE(is_there()) << "others of the backup are still on their way";
+  f.clock_ms += 25 * 3'600'000;
+  EXPECT_FALSE(is_there());
+}
+
+TEST_F(images, are_refused_where_they_do_not_fit) {
+  EXPECT_THAT(create("debian", GiB).message(), HasSubstr("needs a disk of 2 GiB"));
+  EXPECT_EQ(code_of(create("none")), errc::not_found);
+  auto process = fixture::spec_of("p");
+  process.set_image("debian");
+  process.mutable_process()->add_argv("true");
+  EXPECT_EQ(code_of(f.create(process)), errc::invalid_argument);
+}
+
+TEST_F(images, are_added_once_under_a_name) {
+  EXPECT_EQ(code_of(add("debian", 'a')), errc::ok) << "the same again: its answer was lost";
+  EXPECT_EQ(code_of(add("debian", 'b')), errc::already_exists);
+  EXPECT_EQ(code_of(add("No Name", 'b')), errc::invalid_argument);
+}
+
+TEST_F(images, stay_while_a_vm_uses_them) {
+  ASSERT_EQ(code_of(create("debian")), errc::ok);
+  const auto refused = remove("debian");
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_THAT(refused.message(), HasSubstr("'web'"));
+  f.act("web", pb::VM_DELETE);
+  EXPECT_EQ(code_of(remove("debian")), errc::ok);
+  EXPECT_EQ(code_of(remove("debian")), errc::not_found);
+}
+
+TEST_F(images, know_which_nodes_have_their_files) {
+  ASSERT_EQ(code_of(add("same", 'a')), errc::ok);
+  pb::Command c;
+  c.mutable_image_files()->set_node(2);
+  c.mutable_image_files()->set_incarnation(1);
+  c.mutable_image_files()->add_here(std::string(32, 'a'));
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_THAT(nodes_of("debian"), ElementsAre(1, 2));
+  EXPECT_THAT(nodes_of("same"), ElementsAre(1, 2)) << "it is the same file";
+  c.mutable_image_files()->clear_here();
+  c.mutable_image_files()->add_gone(std::string(32, 'a'));
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  EXPECT_THAT(nodes_of("debian"), ElementsAre(1));
+  c.mutable_image_files()->set_incarnation(7);
+  EXPECT_EQ(code_of(f.run(c)), errc::conflict) << "of another life of the node";
+}
+
+TEST_F(images, take_the_place_of_a_stopped_vms_disk) {
+  ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
+  ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
+  ASSERT_EQ(code_of(add("large", 'd', 5 * GiB)), errc::ok);
+  EXPECT_THAT(restore("web", "large").message(), HasSubstr("needs a disk of 5 GiB"));
+  const auto before = f.sm.vm("default", "web")->disks(0);
+  ASSERT_EQ(code_of(restore("web", "good")), errc::ok);
+  const auto after = f.sm.vm("default", "web")->disks(0);
+  EXPECT_NE(after.id(), before.id()) << "it is another disk";
+  EXPECT_EQ(after.base(), std::string(32, 'c'));
+  EXPECT_THAT(after.copies(), IsEmpty());
+  EXPECT_EQ(code_of(remove("good")), errc::invalid_state) << "the disk is still to be made of it";
+  f.act("web", pb::VM_START);
+  EXPECT_EQ(code_of(restore("web", "good")), errc::invalid_state) << "it is not stopped";
+}
+
+TEST_F(images, draw_vms_to_the_nodes_that_have_them) {
+  pb::Command c;
+  auto& made = *c.mutable_image_add();
+  made.set_node(2);
+  auto& image = *made.mutable_image();
+  image.set_name("near");
+  auto& file = *image.add_files();
+  file.set_hash(std::string(32, 'n'));
+  file.set_disk_bytes(GiB);
+  file.set_format("raw");
+  ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  auto spec = fixture::spec_of("web");
+  EXPECT_EQ(f.create(spec).vm().node(), 1U) << "the first of two that are equal";
+  spec.set_name("db");
+  spec.set_image("near");
+  EXPECT_EQ(f.create(spec).vm().node(), 2U);
+  for (int i = 0; i < 5; ++i) {
+    spec.set_name("more" + std::to_string(i));
+    spec.set_vcpus(1);
+    f.create(spec);
+  }
+  EXPECT_EQ(f.vm("more4").node(), 1U) << "not where the other one is much emptier";
+}
+
+TEST_F(images, that_are_gone_are_what_no_new_disk_begins_as) {
+  ASSERT_EQ(code_of(create("debian", 4 * GiB)), errc::ok);
+  ASSERT_EQ(code_of(add("good", 'c', 4 * GiB)), errc::ok);
+  ASSERT_EQ(code_of(restore("web", "good")), errc::ok);
+  f.act("web", pb::VM_START);
+  f.observe("web", pb::PHASE_RUNNING);
+  ASSERT_EQ(code_of(remove("good")), errc::ok) << "its disk is made";
+  f.node_down(f.vm("web").node());
+  pb::Command c;
+  auto& start = *c.mutable_vm_action();
+  start.set_name("web");
+  start.set_action(pb::VM_START);
+  start.set_accept_loss(true);
+  f.run(c);
+  const auto disk = f.sm.vm("default", "web")->disks(0);
+  EXPECT_EQ(disk.format(), "") << "it is a new one";
+  EXPECT_EQ(disk.base(), std::string(32, 'a')) << "the image that it was created with";
+}
+
+}  // namespace
+}  // namespace blixard::state

@@ -1,0 +1,217 @@
+// Claims about VMs of backups: what they had is theirs again, where no other VM has it now.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "messages/uuid.hpp"
+#include "runtime/state/core/level.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using testing::fixture;
+using testing::GiB;
+using ::testing::HasSubstr;
+
+struct restored_vm : ::testing::Test {
+  fixture f;
+
+  void SetUp() override {
+    if (testing::tested_level() < restored_level) GTEST_SKIP() << "there each VM is a new one";
+    auto n = fixture::node_of(1);
+    n.set_level(limits::level);
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(testing::tested_level());
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+    ASSERT_EQ(code_of(f.run(add_image())), errc::ok);
+    ASSERT_EQ(code_of(f.create("first")), errc::ok);  // so that "web" has no first address
+  }
+
+  /// Of a backup with one more disk.
+  static pb::Image image_of_backup(const std::string& disk = "data") {
+    pb::Image image;
+    image.set_name("backup-1");
+    image.set_passing(true);
+    for (const auto& name : {std::string{}, disk}) {
+      auto& file = *image.add_files();
+      file.set_disk(name);
+      file.set_hash(std::string(32, name.empty() ? 'o' : 'd'));
+      file.set_disk_bytes(GiB);
+      file.set_format("qcow2");
+    }
+    return image;
+  }
+  static pb::Command add_image(const std::string& disk = "data") {
+    pb::Command c;
+    c.mutable_image_add()->set_node(1);
+    *c.mutable_image_add()->mutable_image() = image_of_backup(disk);
+    return c;
+  }
+
+  pb::VmSpec spec() const {
+    auto s = fixture::spec_of("web");
+    s.set_image("backup-1");
+    s.add_publish()->set_host(80);
+    s.mutable_publish(0)->set_guest(8080);
+    s.add_ports()->set_host(5432);
+    s.mutable_ports(0)->set_guest(5432);
+    s.mutable_first_boot()->set_user_data("#!/bin/sh\nmkfs.ext4 /dev/vdb");
+    return s;
+  }
+  /// As the leader makes it: ids of 16 bytes, another one for each VM.
+  pb::VmCreate create(const std::string& name, const pb::Restored& had) {
+    pb::VmCreate out;
+    *out.mutable_spec() = spec();
+    out.mutable_spec()->set_name(name);
+    *out.mutable_restored() = had;
+    out.set_uuid(std::string(uuid_bytes, static_cast<char>(++drawn_)));
+    out.set_disk_id(std::string(uuid_bytes, static_cast<char>(++drawn_)));
+    return out;
+  }
+  pb::Answer restore(const std::string& name, const pb::Restored& had) {
+    pb::Command c;
+    *c.mutable_vm_create() = create(name, had);
+    return f.run(c);
+  }
+  /// It is deleted, and its node says that nothing of it is left.
+  void lose(const std::string& name) {
+    f.act(name, pb::VM_DELETE, true);
+    auto one = f.one_of(name, pb::PHASE_STOPPED);
+    one.set_gone(true);
+    f.report(f.vm(name).node(), one);
+    ASSERT_EQ(f.vm(name).id(), 0U);
+  }
+  static pb::Restored had_by(const pb::Vm& vm) {
+    pb::Restored had;
+    had.set_uuid(vm.uuid());
+    *had.mutable_nics() = vm.nics();
+    return had;
+  }
+
+ private:
+  int drawn_ = 0;
+};
+
+TEST_F(restored_vm, that_was_lost_is_the_same_machine_at_the_same_address) {
+  const auto before = restore("web", {}).vm();
+  ASSERT_EQ(before.uuid().size(), uuid_bytes);
+  lose("web");
+  f.run([] {
+    pb::Command c;
+    c.mutable_disk_delete()->set_name("data");
+    return c;
+  }());
+  ASSERT_EQ(code_of(f.create("next")), errc::ok);  // the next address is given to another one
+  const auto again = restore("web", had_by(before));
+  ASSERT_EQ(code_of(again), errc::ok) << again.message();
+  EXPECT_EQ(again.vm().uuid(), before.uuid());
+  EXPECT_TRUE(again.vm().booted()) << "its guest reads nothing of a first boot again";
+  EXPECT_EQ(again.vm().nics(0).address(), before.nics(0).address());
+  EXPECT_EQ(again.vm().nics(0).mac(), before.nics(0).mac());
+  EXPECT_EQ(again.vm().spec().publish_size(), 1);
+  EXPECT_EQ(again.vm().spec().ports_size(), 1);
+  EXPECT_THAT(again.vm().spec().first_boot().user_data(), HasSubstr("mkfs"))
+      << "its guest knows that it has done that";
+  ASSERT_EQ(again.vm().disks_size(), 2);
+  EXPECT_EQ(again.vm().disks(1).name(), "data");
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+}
+
+TEST_F(restored_vm, beside_the_living_one_does_without_what_that_has) {
+  const auto living = restore("web", {}).vm();
+  const auto copy = restore("web2", had_by(living));
+  ASSERT_EQ(code_of(copy), errc::ok) << copy.message();
+  EXPECT_NE(copy.vm().uuid(), living.uuid());
+  EXPECT_NE(copy.vm().nics(0).address(), living.nics(0).address());
+  EXPECT_NE(copy.vm().nics(0).mac(), living.nics(0).mac());
+  EXPECT_EQ(copy.vm().spec().publish_size(), 0);
+  EXPECT_EQ(copy.vm().spec().ports_size(), 0);
+  EXPECT_EQ(copy.vm().spec().first_boot().user_data(), "")
+      << "a new machine to its guest, which would make file systems anew";
+  EXPECT_EQ(copy.vm().disks(1).name(), "data-web2") << "web has data";
+}
+
+TEST_F(restored_vm, of_an_earlier_release_keeps_the_address_that_was_asked_for) {
+  pb::Command c;
+  *c.mutable_vm_create() = create("web", {});
+  c.mutable_vm_create()->mutable_spec()->add_nics()->set_address("10.77.0.50");
+  EXPECT_EQ(f.run(c).vm().nics(0).address(), "10.77.0.50");
+  c.mutable_vm_create()->mutable_spec()->set_name("web2");
+  const auto beside = f.run(c);
+  ASSERT_EQ(code_of(beside), errc::ok) << beside.message();
+  EXPECT_NE(beside.vm().nics(0).address(), "10.77.0.50");
+}
+
+TEST_F(restored_vm, is_refused_what_somebody_insists_on) {
+  const auto living = restore("web", {}).vm();
+  auto had = had_by(living);
+  had.add_insists(pb::VmSpec::kPublishFieldNumber);
+  EXPECT_THAT(restore("web2", had).message(), HasSubstr("'web' publishes port 80"));
+  had.clear_insists();
+  had.add_insists(pb::VmSpec::kPortsFieldNumber);
+  EXPECT_EQ(code_of(restore("web2", had)), errc::unplaceable);
+  had.clear_insists();
+  had.add_insists(pb::VmSpec::kNicsFieldNumber);
+  pb::Command c;
+  *c.mutable_vm_create() = create("web2", had);
+  c.mutable_vm_create()->mutable_spec()->add_nics()->set_address(living.nics(0).address());
+  EXPECT_THAT(f.run(c).message(), HasSubstr("'web' has " + living.nics(0).address()));
+}
+
+TEST_F(restored_vm, on_a_lan_is_known_there_by_its_hardware_address) {
+  auto c = pb::Command{};
+  *c.mutable_vm_create() = create("web", {});
+  c.mutable_vm_create()->mutable_spec()->clear_publish();
+  c.mutable_vm_create()->mutable_spec()->clear_ports();
+  c.mutable_vm_create()->mutable_spec()->add_nics()->set_network("bridge:br0");
+  const auto before = f.run(c).vm();
+  ASSERT_EQ(before.nics(0).mac().size(), 6U);
+  *c.mutable_vm_create()->mutable_restored() = had_by(before);
+  c.mutable_vm_create()->mutable_spec()->set_name("web2");
+  EXPECT_NE(f.run(c).vm().nics(0).mac(), before.nics(0).mac()) << "web has it";
+  for (const char* name : {"web", "web2"}) lose(name);
+  c.mutable_vm_create()->mutable_spec()->set_name("again");
+  EXPECT_EQ(f.run(c).vm().nics(0).mac(), before.nics(0).mac());
+}
+
+TEST_F(restored_vm, is_checked_before_its_image_is_there) {
+  pb::Command c;
+  *c.mutable_vm_check()->mutable_create() = create("web", {});
+  auto& image = *c.mutable_vm_check()->mutable_image();
+  image = image_of_backup();
+  image.set_name("backup-2");
+  c.mutable_vm_check()->mutable_create()->mutable_spec()->set_image("backup-2");
+  const auto good = f.run(c);
+  ASSERT_EQ(code_of(good), errc::ok) << good.message();
+  EXPECT_EQ(good.vm().disks_size(), 2);
+  EXPECT_EQ(good.vm().spec().attached_bytes(), GiB);
+  EXPECT_EQ(f.vm("web").id(), 0U) << "nothing was made";
+  auto& spec = *c.mutable_vm_check()->mutable_create()->mutable_spec();
+  spec.set_memory_bytes(1000 * GiB);
+  EXPECT_EQ(code_of(f.run(c)), errc::unplaceable);
+  spec.set_desired(pb::DESIRED_STOPPED);
+  EXPECT_EQ(code_of(f.run(c)), errc::ok) << "it needs a node when it starts";
+  spec.add_nics()->set_network("lab");
+  EXPECT_EQ(code_of(f.run(c)), errc::not_found);
+  image.clear_files();
+  EXPECT_EQ(code_of(f.run(c)), errc::invalid_argument) << "any client may send it";
+}
+
+TEST_F(restored_vm, keeps_no_uuid_that_a_vm_without_disks_has) {
+  const auto bare = [&](const std::string& name, const pb::Restored& had) {
+    pb::Command c;
+    *c.mutable_vm_create() = create(name, had);
+    *c.mutable_vm_create()->mutable_spec() = fixture::spec_of(name);
+    return f.run(c).vm();
+  };
+  const auto living = bare("bare", {});
+  ASSERT_EQ(living.uuid().size(), uuid_bytes);
+  EXPECT_NE(bare("copy", had_by(living)).uuid(), living.uuid());
+}
+
+}  // namespace
+}  // namespace blixard::state

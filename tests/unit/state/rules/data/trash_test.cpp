@@ -1,0 +1,380 @@
+// The trash: what `vm delete` keeps, what `vm undelete` gives back, and when it refuses.
+#include "runtime/state/rules/data/trash.hpp"
+
+#include <gmock/gmock.h>
+
+#include "messages/proto.hpp"
+#include "runtime/consensus/controllers/maintenance_controller.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::ElementsAre;
+using testing::fixture;
+using testing::from_text;
+using testing::GiB;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+struct trash : testing::named_disks {
+  static constexpr std::int64_t day_ms = 86'400'000;
+  consensus::upkeep_requests leader;
+  std::uint64_t now_ns = 0;
+
+  void SetUp() override {
+    if (testing::tested_level() < trash_level) GTEST_SKIP() << "there is no trash";
+    named_disks::SetUp();
+  }
+  pb::Answer does(const std::string& text) { return f.run(from_text<pb::Command>(text)); }
+  pb::Answer undelete(const std::string& more = {}) {
+    return does("vm_undelete { which { name: 'db' } " + more + " }");
+  }
+  /// It has written to a disk on nodes 1 and 2.
+  pb::Vm use_db(std::uint32_t copies = 2, char ids = 'a', std::uint64_t bytes = GiB) {
+    EXPECT_EQ(code_of(create_vm("db", bytes, ids, copies)), errc::ok);
+    run_well("db");
+    return f.vm("db");
+  }
+  void delete_db(const std::string& more = {}) {
+    ASSERT_EQ(code_of(does("vm_action { name: 'db' action: VM_DELETE " + more + " }")), errc::ok);
+    if (f.sm.vm("default", "db")) say_gone("db");
+  }
+  [[nodiscard]] pb::TrashItems listed() const {
+    pb::Query q;
+    q.mutable_trash_list();
+    return f.ask(q).trash();
+  }
+  [[nodiscard]] std::vector<std::uint64_t> to_remove(const std::string& id) const {
+    std::vector<std::uint64_t> out;
+    for (const std::uint64_t n : {1, 2, 3})
+      if (std::ranges::count(f.sm.node(node_id{n})->removals(), id) != 0) out.push_back(n);
+    return out;
+  }
+  /// Of all that it keeps in the trash.
+  void finds(std::uint64_t node, pb::TrashedFiles::Seen seen, std::uint64_t bytes = 0) {
+    pb::Command c;
+    const auto known = f.sm.node(node_id{node});
+    c.mutable_node_files()->set_node(node);
+    c.mutable_node_files()->set_incarnation(known->incarnation());
+    for (auto files : known->trash()) {
+      files.set_seen(seen);
+      files.set_bytes(bytes);
+      *c.mutable_node_files()->add_trash() = files;
+    }
+    ASSERT_EQ(code_of(f.run(c)), errc::ok);
+  }
+  void come_back(std::uint64_t id) {
+    pb::Node n = *f.sm.node(node_id{id});
+    n.set_incarnation(n.incarnation() + 1);
+    ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+  }
+  void lead() {
+    for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000))
+      f.apply_bytes(c.text());
+  }
+  [[nodiscard]] std::string last_event(const std::string& name = "db") const {
+    return f.vm(name).events().rbegin()->text();
+  }
+};
+
+TEST_F(trash, a_vm_that_comes_back_under_another_name_does_not_wait_for_itself) {
+  use_db();
+  for (const std::string name : {"cache", "web"})
+    ASSERT_EQ(does("vm_create { spec { name: '" + name + "' } }").message(), "");
+  ASSERT_EQ(does("vm_set { name: 'db' spec { after: ['cache', 'web'] } fields: 25 }").message(),
+            "");
+  delete_db();
+  ASSERT_EQ(does("vm_action { name: 'web' action: VM_DELETE }").message(), "");
+  say_gone("web");
+  ASSERT_EQ(undelete("name: 'web'").message(), "");
+  EXPECT_THAT(f.vm("web").spec().after(), ElementsAre("cache"));
+}
+
+TEST_F(trash, a_vm_comes_back_stopped_with_its_disk_and_its_address) {
+  const auto was = use_db();
+  delete_db();
+  EXPECT_THAT(to_remove(was.disks(0).id()), IsEmpty());
+  EXPECT_EQ(allocated(), 0U) << "it has no share of any node";
+  ASSERT_EQ(listed().items_size(), 1);
+  EXPECT_EQ(listed().items(0).ready_size(), 2);
+  const auto bytes = f.sm.view().encode({});
+  ASSERT_TRUE(f.sm.load(bytes.bytes()));
+
+  ASSERT_EQ(undelete().message(), "");
+  const auto now = f.vm("db");
+  EXPECT_EQ(now.phase(), pb::PHASE_STOPPED);
+  EXPECT_EQ(now.id(), was.id());
+  EXPECT_EQ(now.uuid(), was.uuid());
+  EXPECT_GT(now.generation(), was.generation());
+  EXPECT_EQ(now.disks(0).DebugString(), was.disks(0).DebugString());
+  EXPECT_EQ(now.spec().DebugString(), was.spec().DebugString());
+  EXPECT_EQ(now.nics(0).address(), was.nics(0).address());
+  EXPECT_EQ(allocated(), 2 * GiB);
+  EXPECT_THAT(listed().items(), IsEmpty());
+  EXPECT_THAT(f.sm.node(node_id{was.node()})->trash(), IsEmpty());
+  EXPECT_EQ(code_of(undelete()), errc::not_found);
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+}
+
+TEST_F(trash, now_deletes_for_good_also_while_the_vm_shuts_down) {
+  const auto was = use_db();
+  act("db", pb::VM_DELETE);
+  EXPECT_THAT(undelete().message(), HasSubstr("still shutting down"));
+  const auto told_before = f.one_of("db", pb::PHASE_DELETING);
+  does("vm_action { name: 'db' action: VM_DELETE now: true }");
+  EXPECT_GT(f.vm("db").generation(), told_before.generation()) << "its node has to hear of it";
+  delete_db();  // that takes nothing back
+  EXPECT_THAT(listed().items(), IsEmpty());
+  EXPECT_EQ(to_remove(was.disks(0).id()).size(), 1U) << "its own node has deleted it";
+}
+
+TEST_F(trash, keeps_nothing_with_keep_disk_or_when_it_is_switched_off) {
+  use_db();
+  delete_db("keep_disks: true");
+  EXPECT_THAT(listed().items(), IsEmpty());
+  delete_disk("db");
+  does("cluster_set { keep_deleted_seconds: 0 }");
+  use_db(2, 'c');
+  delete_db();
+  EXPECT_THAT(listed().items(), IsEmpty());
+}
+
+TEST_F(trash, has_no_secret_and_says_so) {
+  does(R"(vm_create { spec { name: 'db' desired: DESIRED_STOPPED
+            first_boot { user_data: '#cloud-config\npassword: hunter2' } } })");
+  ASSERT_EQ(f.vm("db").spec().name(), "db");
+  delete_db();
+  EXPECT_EQ(f.sm.view().encode({}).text().find("hunter2"), std::string::npos);
+  ASSERT_EQ(undelete().message(), "");
+  EXPECT_THAT(last_event(), HasSubstr("without what it had from --user-data"));
+}
+
+TEST_F(trash, name_and_quota_are_free_at_once_and_asked_for_anew) {
+  does("quota_set { quota { tenant: 'default' vms: 1 } }");
+  const auto was = use_db();
+  delete_db();
+  use_db(2, 'c');
+  const auto taken = undelete();
+  EXPECT_EQ(code_of(taken), errc::already_exists);
+  EXPECT_THAT(taken.hint(), HasSubstr("`vm undelete db --as db-old`"));
+  EXPECT_EQ(code_of(undelete("name: 'db-old'")), errc::quota_exceeded);
+  does("quota_delete: 'default'");
+  ASSERT_EQ(undelete("name: 'db-old'").message(), "");
+  EXPECT_EQ(disk("db-old").id(), was.disks(0).id());
+}
+
+TEST_F(trash, an_earlier_vm_of_that_name_is_never_taken_for_the_last_one) {
+  const auto first = use_db();
+  delete_db();
+  use_db(2, 'c');
+  delete_db("now: true");
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
+  const auto third = use_db(2, 'e');
+  delete_db();
+  EXPECT_EQ(undelete().vm().id(), third.id());
+  const auto by_id =
+      "vm_undelete { name: 'old' which { name: 'db' vm: " + std::to_string(first.id());
+  EXPECT_EQ(does(by_id + " } }").vm().disks(0).id(), first.disks(0).id());
+}
+
+TEST_F(trash, an_earlier_vm_without_a_disk_is_not_taken_for_one_that_had_data) {
+  create_vm("db", 0);
+  delete_db();
+  use_db(2, 'c');
+  delete_db("now: true");
+  EXPECT_THAT(undelete().message(), HasSubstr("an earlier VM of that name"));
+}
+
+TEST_F(trash, refuses_until_a_node_that_was_away_has_found_the_disk) {
+  const auto was = use_db(1);
+  f.node_down(was.node(), was.node() * 100);
+  delete_db();
+  EXPECT_THAT(undelete().message(), HasSubstr("which is not up"));
+  come_back(was.node());
+  EXPECT_THAT(undelete().message(), HasSubstr("still looking"));
+  finds(was.node(), pb::TrashedFiles::MISSING);
+  EXPECT_THAT(undelete().message(), HasSubstr("is not on node"));
+  finds(was.node(), pb::TrashedFiles::THERE);
+  ASSERT_EQ(undelete().message(), "");
+  EXPECT_EQ(f.vm("db").node(), was.node());
+  EXPECT_EQ(f.vm("db").disks(0).format(), "raw") << "no node makes a new one";
+}
+
+TEST_F(trash, by_force_it_comes_back_and_waits_for_its_disk) {
+  const auto was = use_db(1);
+  act("db", pb::VM_DELETE);
+  f.node_down(was.node(), was.node() * 100);  // before it has said that the VM is gone
+  ASSERT_EQ(undelete("force: true").message(), "");
+  EXPECT_THAT(last_event(), HasSubstr("has not been found there"));
+  EXPECT_EQ(code_of(act("db", pb::VM_START)), errc::unplaceable);
+}
+
+TEST_F(trash, an_older_copy_never_stands_in) {
+  const auto was = use_db();
+  const auto other = was.disks(0).copies(1).node();
+  ASSERT_EQ(say("db", change::OUT, other), errc::ok);
+  delete_db();
+  f.node_down(was.node(), was.node() * 100);
+  EXPECT_THAT(listed().items(0).ready(), IsEmpty());
+  EXPECT_EQ(code_of(undelete()), errc::invalid_state);
+}
+
+TEST_F(trash, a_copy_whose_files_are_gone_is_out) {
+  const auto was = use_db();
+  const auto other = was.disks(0).copies(1).node();
+  delete_db();
+  finds(was.node(), pb::TrashedFiles::MISSING);
+  ASSERT_EQ(undelete().message(), "");
+  EXPECT_THAT(good_on(disk("db")), ElementsAre(other));
+  EXPECT_EQ(f.vm("db").node(), other);
+}
+
+TEST_F(trash, attached_disks_are_attached_again_or_it_refuses) {
+  create_vm("db", GiB);
+  create_disk("data");
+  attach("data", "db");
+  run_well("db");
+  delete_db();
+  EXPECT_EQ(show("data").disks().items(0).vm(), "");
+  ASSERT_EQ(undelete().message(), "");
+  EXPECT_EQ(show("data").disks().items(0).vm(), "db");
+  EXPECT_EQ(allocated(), 4 * GiB);
+  delete_db();
+  delete_disk("data");
+  create_disk("data");  // another one
+  EXPECT_THAT(undelete().message(), HasSubstr("had disk 'data', which has been deleted"));
+  ASSERT_EQ(undelete("force: true").message(), "");
+  EXPECT_EQ(last_event(), "it is back without disk 'data'");
+  EXPECT_EQ(f.vm("db").disks_size(), 1);
+}
+
+TEST_F(trash, an_attached_disk_never_takes_out_the_only_copy_that_was_found) {
+  create_vm("db", GiB);
+  create_disk("data");
+  attach("data", "db");
+  run_well("db");
+  const auto both = good_on(disk("db"));
+  ASSERT_EQ(both.size(), 2U);
+  delete_db();
+  // Another VM uses the disk meanwhile, and one of its copies falls behind.
+  create_vm("web", 0, 'c');
+  attach("data", "web");
+  run_well("web");
+  const auto newer = f.vm("web").node();
+  const auto older = both[0] == newer ? both[1] : both[0];
+  ASSERT_EQ(say("web", change::OUT, older), errc::ok);
+  stop("web");
+  ASSERT_EQ(code_of(detach("data")), errc::ok);
+  come_back(newer);  // whether it still has the disk of db is not known
+
+  EXPECT_THAT(undelete().message(), HasSubstr("not on a node where its own disk was found"));
+  ASSERT_EQ(undelete("force: true").message(), "");
+  EXPECT_EQ(f.vm("db").node(), older);
+  EXPECT_EQ(good_on(disk("db")), both);
+}
+
+TEST_F(trash, a_vm_stays_there_if_its_node_has_no_room_for_it) {
+  const auto was = use_db(1);
+  delete_db();
+  does("vm_create { spec { name: 'big' vcpus: 8 placement { node: " + std::to_string(was.node()) +
+       " } } }");
+  EXPECT_EQ(code_of(undelete()), errc::unplaceable);
+  EXPECT_EQ(listed().items_size(), 1);
+}
+
+TEST_F(trash, after_a_day_its_files_go_and_a_late_entry_takes_no_later_deletion) {
+  const auto was = use_db();
+  delete_db();
+  const auto late = "trash_expire { room: 1 key: '" + listed().items(0).key() + "' }";
+  undelete();
+  delete_db();
+  EXPECT_EQ(code_of(does(late)), errc::not_found);
+  f.clock_ms += day_ms - 1;
+  lead();
+  EXPECT_EQ(code_of(does("trash_expire { key: '" + listed().items(0).key() + "' }")),
+            errc::invalid_state);
+  ++f.clock_ms;
+  lead();
+  EXPECT_EQ(to_remove(was.disks(0).id()), good_on(was.disks(0)));
+  EXPECT_EQ(code_of(undelete("force: true")), errc::not_found);
+}
+
+TEST_F(trash, the_oldest_goes_when_its_space_is_promised_to_another_vm) {
+  for (const std::uint64_t other : {2, 3}) f.cordon(other);
+  const auto oldest = use_db(1, 'a', 40 * GiB);
+  delete_db();
+  const auto newer = use_db(1, 'c', 40 * GiB);
+  delete_db();
+  finds(1, pb::TrashedFiles::THERE, 30 * GiB);
+  use_db(1, 'e', 40 * GiB);
+  lead();
+  EXPECT_EQ(listed().items_size(), 2) << "40 and twice 30 fit";
+  grow("db", 41 * GiB);
+  lead();
+  lead();
+  EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
+  ASSERT_EQ(listed().items_size(), 1);
+  EXPECT_EQ(listed().items(0).vm().id(), newer.id());
+}
+
+TEST_F(trash, its_files_are_deleted_by_its_name_and_not_by_their_id) {
+  const auto was = use_db();
+  delete_db();
+  pb::Command c;
+  c.mutable_disk_remove()->set_id(was.disks(0).id());
+  EXPECT_THAT(f.run(c).hint(), HasSubstr("`trash delete db --id "));
+  ASSERT_EQ(code_of(does("trash_delete { name: 'db' }")), errc::ok);
+  EXPECT_EQ(to_remove(was.disks(0).id()), good_on(was.disks(0)));
+}
+
+TEST_F(trash, after_recover_nothing_leaves_it_by_itself) {
+  const auto was = use_db(1);
+  delete_db();
+  f.sm.begin_cluster(
+      {.former = cluster_id{7}, .member = node_id{was.node()}, .keeps_directory = true});
+  finds(was.node(), pb::TrashedFiles::THERE, 200 * GiB);
+  EXPECT_THAT(leader.due(f.sm, 9 * day_ms, 1), IsEmpty());
+}
+
+TEST_F(trash, of_one_node_has_a_bound_beyond_which_the_oldest_goes_with_its_files) {
+  pb::Vm oldest;
+  for (int i = 0; i <= node_trash_max; ++i) {
+    auto ids = std::to_string(i);
+    ids.resize(uuid_bytes - 1, '-');
+    const auto made = does(
+        "vm_create { spec { name: 'db' backend: BACKEND_QEMU disk_bytes: 1048576 "
+        "copies: 1 placement { node: 1 } } uuid: '" +
+        ids + "u' disk_id: '" + ids + "d' }");
+    ASSERT_EQ(made.message(), "") << i;
+    if (i == 0) oldest = f.vm("db");
+    if (i == node_trash_max) {
+      EXPECT_EQ(f.sm.node(node_id{1})->trash(0).vm(), oldest.id());
+      EXPECT_THAT(to_remove(oldest.disks(0).id()), IsEmpty());
+    }
+    delete_db();
+  }
+  EXPECT_EQ(f.sm.node(node_id{1})->trash_size(), node_trash_max);
+  EXPECT_EQ(f.sm.trash_after({}, trash_max).size(), std::size_t{node_trash_max});
+  EXPECT_THAT(to_remove(oldest.disks(0).id()), ElementsAre(1));
+  EXPECT_LT(f.sm.node(node_id{1})->ByteSizeLong(), 128U * 1024)
+      << "its node's record is sent and hashed whole";
+  EXPECT_EQ(undelete().message(), "");
+}
+
+TEST_F(trash, when_it_is_full_vms_without_a_disk_go_first) {
+  use_db();
+  delete_db();
+  for (std::size_t i = 0; i < trash_max; ++i) {
+    auto spec = fixture::spec_of("web");
+    spec.set_desired(pb::DESIRED_STOPPED);
+    f.create(spec);
+    act("web", pb::VM_DELETE);
+  }
+  EXPECT_EQ(f.sm.trash_after({}, 2 * trash_max).size(), trash_max);
+  EXPECT_EQ(undelete().message(), "");
+}
+
+}  // namespace
+}  // namespace blixard::state

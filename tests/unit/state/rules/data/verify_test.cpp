@@ -1,0 +1,197 @@
+// Comparisons of copies: who gets one, what the schedule does, what is kept of the result.
+#include "runtime/state/rules/data/verify.hpp"
+
+#include <gmock/gmock.h>
+
+#include "messages/domain/verification.hpp"
+#include "runtime/consensus/controllers/maintenance_controller.hpp"
+#include "tests/unit/state/named_disks.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using testing::GiB;
+using ::testing::HasSubstr;
+
+struct verifying : testing::named_disks {
+  static constexpr std::int64_t day_ms = 86'400'000;
+  consensus::upkeep_requests leader;
+  std::uint64_t now_ns = 0;
+
+  void SetUp() override {
+    if (testing::tested_level() < verify_level) GTEST_SKIP() << "nothing is compared";
+    named_disks::SetUp();
+    create_vm("db", GiB);
+    run_well("db");
+  }
+  pb::Answer verify(const std::string& name, bool repair = false, bool abort = false) {
+    pb::Command c;
+    c.mutable_disk_verify()->set_name(name);
+    c.mutable_disk_verify()->set_repair(repair);
+    c.mutable_disk_verify()->set_abort(abort);
+    c.mutable_who()->set_name("alice");
+    return f.run(c);
+  }
+  errc report(const std::string& name, std::uint64_t id, std::uint64_t differing) {
+    const auto vm = f.vm(name);
+    pb::Command c;
+    auto& said = *c.mutable_copies_change();
+    said.set_vm(vm.id());
+    said.set_node(vm.node());
+    said.set_what(change::VERIFY);
+    said.mutable_verified()->set_id(id);
+    for (const auto& other : vm.disks(0).copies()) {
+      if (other.node() == vm.node()) continue;
+      auto& copy = *said.mutable_verified()->add_copies();
+      copy.set_node(other.node());
+      copy.set_differing(differing);
+    }
+    return code_of(f.run(c));
+  }
+  void lead() {
+    for (int turn = 0; turn < 3; ++turn)
+      for (const auto& c : leader.due(f.sm, f.clock_ms, now_ns += 1'000'000'000))
+        f.apply_bytes(c.text());
+  }
+};
+
+TEST_F(verifying, the_result_is_kept_with_the_disk_and_changes_no_copy) {
+  const auto before = f.vm("db");
+  const auto asked = verify("db").disks().items(0).verifying();
+  EXPECT_EQ(asked.by(), "alice");
+  EXPECT_EQ(verify("db").disks().items(0).verifying().id(), asked.id()) << "it is under way";
+  EXPECT_EQ(report("db", asked.id() - 1, 0), errc::conflict);
+  ASSERT_EQ(report("db", asked.id(), 3), errc::ok);
+  EXPECT_NE(report("db", asked.id(), 0), errc::ok) << "it has ended";
+  const auto shown = show("db").disks().items(0);
+  EXPECT_FALSE(shown.has_verifying());
+  EXPECT_EQ(shown.verified().copies(0).differing(), 3U);
+  const auto after = f.vm("db");
+  EXPECT_EQ(after.events().rbegin()->text(),
+            "the copy on node 3 differs from that on node 1 in 3 blocks of 64 KiB; nothing was "
+            "overwritten");
+  EXPECT_EQ(after.disks(0).DebugString(), before.disks(0).DebugString());
+  EXPECT_EQ(after.copies_generation(), before.copies_generation());
+}
+
+TEST_F(verifying, a_difference_needs_nobody_once_one_of_the_copies_or_the_disk_is_gone) {
+  ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
+  EXPECT_TRUE(needs_attention(f.vm("db")));
+  for (const int gone : {0, 1}) {
+    auto vm = f.vm("db");
+    vm.mutable_disks(0)->mutable_copies()->DeleteSubrange(gone, 1);
+    EXPECT_FALSE(needs_attention(vm)) << gone;
+    vm.mutable_verified()->set_unreadable(1);
+    EXPECT_EQ(needs_attention(vm), gone == 1) << "only where it cannot be read";
+  }
+  auto restored = f.vm("db");
+  restored.mutable_disks(0)->set_id("another");
+  EXPECT_FALSE(needs_attention(restored));
+}
+
+TEST(verified, two_copies_that_differ_alike_outvote_the_one_of_the_vm) {
+  pb::Verified found;
+  found.add_copies()->set_differing(3);
+  EXPECT_FALSE(is_outvoted(found));
+  auto& third = *found.add_copies();
+  EXPECT_FALSE(is_outvoted(found));
+  third.set_differing(3);
+  EXPECT_TRUE(is_outvoted(found));
+  third.set_first_block(9);
+  EXPECT_FALSE(is_outvoted(found));
+}
+
+TEST_F(verifying, nothing_is_repaired_from_a_copy_that_two_others_outvote) {
+  create_vm("three", GiB, 'k', 3);
+  run_well("three");
+  ASSERT_EQ(report("three", verify("three").disks().items(0).verifying().id(), 3), errc::ok);
+  ASSERT_EQ(f.vm("three").verified().copies_size(), 2);
+  const auto refused = verify("three", true);
+  EXPECT_EQ(code_of(refused), errc::invalid_state);
+  EXPECT_THAT(refused.hint(), HasSubstr("vm move three --to "));
+  EXPECT_FALSE(f.vm("three").has_verifying());
+  ASSERT_EQ(report("db", verify("db").disks().items(0).verifying().id(), 3), errc::ok);
+  EXPECT_EQ(code_of(verify("db", true)), errc::ok) << "of two copies either may be right";
+}
+
+TEST_F(verifying, a_difference_stays_known_while_its_copy_is_left_out) {
+  create_vm("three", GiB, 'k', 3);
+  run_well("three");
+  const auto own = f.vm("three").node();
+  const auto good = own % 3 + 1;
+  const auto bad = good % 3 + 1;
+  const auto finds = [&](const std::string& copies) {
+    const auto id = verify("three").disks().items(0).verifying().id();
+    const auto said = "copies_change { what: VERIFY vm: " + std::to_string(f.vm("three").id()) +
+                      " node: " + std::to_string(own) + " verified { id: " + std::to_string(id) +
+                      " copies { node: " + std::to_string(good) + " } " + copies + " } }";
+    f.clock_ms += 1000;
+    EXPECT_EQ(f.run(testing::from_text<pb::Command>(said)).message(), "");
+    return f.vm("three").verified();
+  };
+  const auto first = finds("copies { node: " + std::to_string(bad) + " differing: 3 }");
+  for (int again = 0; again < 2; ++again) {
+    const auto later = finds("");
+    ASSERT_EQ(later.copies_size(), 2);
+    EXPECT_EQ(later.copies(1).differing(), 3U);
+    EXPECT_EQ(later.copies(1).earlier_ms(), first.time_ms());
+    EXPECT_EQ(later.copies(1).earlier_node(), own);
+    EXPECT_TRUE(needs_attention(f.vm("three")));
+  }
+  EXPECT_EQ(finds("copies { node: " + std::to_string(bad) + " }").copies_size(), 2);
+  EXPECT_FALSE(needs_attention(f.vm("three")));
+}
+
+TEST_F(verifying, a_repair_names_the_node_whose_data_counts) {
+  const auto plain = verify("db").disks().items(0).verifying();
+  const auto repair = verify("db", true).disks().items(0).verifying();
+  EXPECT_EQ(plain.repair_from(), 0U);
+  EXPECT_EQ(repair.repair_from(), f.vm("db").node());
+  EXPECT_GT(repair.id(), plain.id());
+}
+
+TEST_F(verifying, says_why_there_is_nothing_to_compare) {
+  create_disk("data");
+  EXPECT_THAT(verify("data").message(), HasSubstr("no VM has disk 'data'"));
+  create_vm("one", GiB, 'c', 1);
+  run_well("one");
+  EXPECT_THAT(verify("one").hint(), HasSubstr("`vm set one --copies 2`"));
+  stop("db");
+  EXPECT_EQ(verify("db").hint(), "`vm start db` first");
+  EXPECT_EQ(code_of(verify("none")), errc::not_found);
+}
+
+TEST_F(verifying, begins_by_itself_once_a_month_one_at_a_time_on_a_node) {
+  create_vm("web", GiB, 'c', 3);
+  run_well("web");
+  f.clock_ms += 30 * day_ms - 1;
+  lead();
+  EXPECT_FALSE(f.vm("db").has_verifying());
+  ++f.clock_ms;
+  lead();
+  EXPECT_TRUE(f.vm("db").verifying().scheduled());
+  EXPECT_EQ(f.vm("db").verifying().repair_from(), 0U);
+  EXPECT_FALSE(f.vm("web").has_verifying()) << "it shares a node with the other one";
+  ASSERT_EQ(report("db", f.vm("db").verifying().id(), 0), errc::ok);
+  lead();
+  EXPECT_FALSE(f.vm("db").has_verifying());
+  EXPECT_TRUE(f.vm("web").has_verifying());
+}
+
+TEST_F(verifying, after_an_abort_the_schedule_waits_a_day_and_a_stop_ends_it) {
+  f.clock_ms += 30 * day_ms;
+  lead();
+  ASSERT_EQ(code_of(verify("db", false, true)), errc::ok);
+  lead();
+  EXPECT_FALSE(f.vm("db").has_verifying());
+  f.clock_ms += day_ms;
+  lead();
+  EXPECT_TRUE(f.vm("db").has_verifying());
+  stop("db");
+  lead();
+  EXPECT_FALSE(f.vm("db").has_verifying());
+}
+
+}  // namespace
+}  // namespace blixard::state

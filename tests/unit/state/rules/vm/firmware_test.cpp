@@ -1,0 +1,171 @@
+// Claims about the firmware of VMs: which one they get, where they may run, and that their
+// firmware disk is nobody's business.
+#include "runtime/state/rules/vm/firmware.hpp"
+#include "messages/domain/vm_replicas.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "messages/domain/firmware.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using ::testing::HasSubstr;
+
+/// Nodes 1 and 2 have OVMF, 3 has none.
+struct firmware : ::testing::Test {
+  testing::fixture f;
+
+  void SetUp() override {
+    if (testing::tested_level() < firmware_level) GTEST_SKIP() << "there all VMs have a BIOS";
+    for (const std::uint64_t id : {1U, 2U, 3U}) {
+      auto n = testing::fixture::node_of(id);
+      n.set_level(limits::level);
+      n.mutable_qemu()->set_uefi(id != 3);
+      n.mutable_qemu()->set_secure_boot(id != 3);
+      ASSERT_EQ(code_of(f.register_node(n)), errc::ok);
+    }
+    ASSERT_EQ(code_of(does("cluster_level { level: 2 }")), errc::ok);
+    add("bios", "firmware: FIRMWARE_BIOS" + file('1'));
+    add("uefi", "firmware: FIRMWARE_UEFI" + file('2'));
+    add("both", "firmware: FIRMWARE_BOTH" + file('3'));
+    add("none", "firmware: FIRMWARE_NONE" + file('4'));
+  }
+  pb::Answer does(const std::string& text) { return f.run(testing::from_text<pb::Command>(text)); }
+  static std::string file(char hash, const std::string& disk = {}) {
+    return " files { format: 'raw' disk_bytes: 1048576 disk: '" + disk + "' hash: '" +
+           std::string(32, hash) + "' }";
+  }
+  void add(const std::string& name, const std::string& rest) {
+    ASSERT_EQ(code_of(does("image_add { node: 1 image { name: '" + name + "' " + rest + " } }")),
+              errc::ok);
+  }
+  pb::Answer create(const std::string& name, const std::string& rest) {
+    return f.create(testing::from_text<pb::VmSpec>("name: '" + name + "' " + rest));
+  }
+  pb::Answer set(const std::string& rest) { return does("vm_set { name: 'web' " + rest + " }"); }
+  pb::Answer set_firmware(const std::string& kind) {
+    return set("fields: 33 spec { firmware: FIRMWARE_" + kind + " }");
+  }
+  void has_run_and_stopped() {
+    f.observe("web", pb::PHASE_RUNNING);
+    f.act("web", pb::VM_STOP);
+    f.observe("web", pb::PHASE_STOPPED);
+  }
+};
+
+TEST_F(firmware, is_what_the_image_needs_and_what_cannot_boot_is_refused) {
+  const struct {
+    const char* spec;
+    const char* gets;
+  } rows[] = {
+      {"image: 'bios'", "bios"},
+      {"image: 'both'", "bios"},
+      {"image: 'uefi'", "uefi"},
+      {"image: 'uefi' qemu { kernel: '/vmlinuz' }", "bios"},
+      {"image: 'both' firmware: FIRMWARE_SECURE", "secure"},
+      {"image: 'none' firmware: FIRMWARE_UEFI", "uefi"},
+      {"image: 'uefi' firmware: FIRMWARE_BIOS", "image 'uefi' starts only with UEFI"},
+      {"image: 'bios' firmware: FIRMWARE_UEFI",
+       "image 'bios' starts only with a BIOS: it has no EFI partition"},
+      {"image: 'uefi' memory_bytes: 33554432", "memory is 32 MiB, and UEFI needs 128 MiB"},
+      {"firmware: FIRMWARE_BOTH", "unknown firmware"},
+      {"firmware: FIRMWARE_UEFI process { argv: 'true' }", "a process has no firmware"},
+  };
+  int count = 0;
+  for (const auto& row : rows) {
+    const auto made = create("vm" + std::to_string(++count), row.spec);
+    EXPECT_EQ(made.has_vm() ? firmware_name(made.vm().spec()) : made.message(), row.gets);
+    EXPECT_EQ(firmware_disk_of(made.vm()) != nullptr, is_uefi(made.vm().spec())) << row.spec;
+  }
+}
+
+TEST_F(firmware, keeps_a_vm_and_its_copies_off_nodes_without_ovmf) {
+  const auto refused = create("web", "firmware: FIRMWARE_SECURE placement { node: 3 }");
+  EXPECT_EQ(code_of(refused), errc::unplaceable);
+  EXPECT_THAT(refused.DebugString(), HasSubstr("LACKS_FIRMWARE"));
+  const auto made = create("web", "firmware: FIRMWARE_UEFI copies: 3").vm();
+  ASSERT_EQ(made.disks_size(), 1) << "also a VM without a disk has copies of its variables";
+  EXPECT_EQ(made.disks(0).copies_size(), 2);
+  EXPECT_EQ(copy_on(made, node_id{3}), nullptr);
+  has_run_and_stopped();
+  f.node_down(made.node());
+  EXPECT_EQ(f.vm("web").node(), made.node()) << "it stays with them, as with any disk";
+}
+
+TEST_F(firmware, disk_is_no_users_and_counts_against_no_quota) {
+  ASSERT_EQ(code_of(does("disk_create { name: 'firmware' bytes: 512 }")), errc::ok);
+  for (const char* name : {"web", "db"})
+    EXPECT_EQ(disk_bytes_of(create(name, "image: 'uefi'").vm().spec()), testing::MiB);
+  has_run_and_stopped();
+  for (const char* verb : {"disk_detach", "disk_delete", "disk_set"})
+    EXPECT_EQ(code_of(does(std::string{verb} + " { name: '_firmware' }")), errc::not_found) << verb;
+  does("vm_action { name: 'web' action: VM_DELETE keep_disks: true }");
+  auto gone = f.one_of("web", pb::PHASE_DELETING);
+  gone.set_gone(true);
+  f.report(f.vm("web").node(), gone);
+  const auto left = f.ask(testing::from_text<pb::Query>("disk_list {}")).disks();
+  ASSERT_EQ(left.items_size(), 2);
+  EXPECT_EQ(left.items(0).key() + " " + left.items(1).key(), "default/firmware default/web");
+}
+
+TEST_F(firmware, disk_comes_back_from_the_trash) {
+  const auto id = firmware_disk_of(create("web", "image: 'uefi'").vm())->id();
+  has_run_and_stopped();
+  f.act("web", pb::VM_DELETE);
+  auto gone = f.one_of("web", pb::PHASE_DELETING);
+  gone.set_gone(true);
+  f.report(f.vm("web").node(), gone);
+  const auto back = does("vm_undelete { which { name: 'web' } force: true }").vm();
+  ASSERT_NE(firmware_disk_of(back), nullptr);
+  EXPECT_EQ(firmware_disk_of(back)->id(), id);
+}
+
+TEST_F(firmware, changes_while_the_vm_is_stopped_and_has_its_copies_compared) {
+  ASSERT_EQ(code_of(create("web", "image: 'both' placement { node: 1 }")), errc::ok);
+  EXPECT_EQ(code_of(set_firmware("BIOS")), errc::ok) << "that is no change";
+  EXPECT_EQ(set_firmware("UEFI").hint(), "`vm stop web` first");
+  has_run_and_stopped();
+  EXPECT_THAT(set("renew_keys: true").message(), HasSubstr("has no secure boot"));
+  EXPECT_THAT(set("reset_variables: true").message(), HasSubstr("has a BIOS"));
+  const auto secure = set_firmware("SECURE").vm();
+  ASSERT_EQ(secure.disks_size(), 2);
+  EXPECT_EQ(secure.disks(1).copies_size(), 2);
+  EXPECT_TRUE(secure.disks_open());
+  EXPECT_EQ(secure.keys_index(), 0U);
+  EXPECT_NE(set("renew_keys: true").vm().keys_index(), 0U);
+  EXPECT_EQ(f.vm("web").events().rbegin()->text(),
+            "gets Microsoft's keys of 2023 at its next start");
+  EXPECT_EQ(set_firmware("BIOS").vm().disks(1).id(), secure.disks(1).id()) << "for the way back";
+}
+
+TEST_F(firmware, of_a_snapshot_is_that_of_its_vm_with_the_variables_of_then) {
+  const auto web = create("web", "image: 'both' firmware: FIRMWARE_SECURE").vm();
+  add("good", "firmware: FIRMWARE_BOTH source { vm: 'web' vm_id: " + std::to_string(web.id()) +
+                  " }" + file('a') + file('b', "_firmware"));
+  const auto clone = create("clone", "image: 'good'").vm();
+  EXPECT_EQ(firmware_name(clone.spec()), "secure");
+  ASSERT_EQ(clone.disks_size(), 2);
+  EXPECT_EQ(firmware_disk_of(clone)->base(), std::string(32, 'b'));
+  EXPECT_EQ(firmware_disk_of(clone)->bytes(), firmware_disk_bytes);
+  EXPECT_EQ(clone.spec().attached_bytes(), 0U);
+
+  has_run_and_stopped();
+  ASSERT_EQ(code_of(set("renew_keys: true")), errc::ok);
+  const auto restore = [&](const std::string& image) {
+    return does("snapshot_restore { vm: 'web' image: '" + image + "' }");
+  };
+  const auto back = restore("good").vm();
+  EXPECT_EQ(back.disks(1).base(), std::string(32, 'b'));
+  EXPECT_EQ(back.keys_index(), 0U) << "nobody has asked for new keys in those";
+  EXPECT_EQ(restore("bios").hint(), "`vm set web --firmware bios` first");
+  EXPECT_EQ(restore("uefi").vm().disks(1).base(), "") << "another system, with new variables";
+}
+
+}  // namespace
+}  // namespace blixard::state

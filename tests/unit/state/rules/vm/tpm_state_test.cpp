@@ -1,0 +1,106 @@
+// Claims about what the cluster knows of a VM's TPM, and of a guest that is Windows.
+#include <gmock/gmock.h>
+
+#include <string>
+
+#include "messages/domain/firmware.hpp"
+#include "messages/domain/vm_windows.hpp"
+#include "tests/unit/state/live_cluster.hpp"
+
+namespace blixard::state::testing {
+namespace {
+
+using ::testing::HasSubstr;
+
+struct tpm_cluster : live_cluster {
+  tpm_cluster() {
+    come(1);
+    come(2, "qemu { swtpm: true }");
+  }
+  pb::Answer create(const std::string& spec) {
+    return give(
+        "vm_create { uuid: 'uuuuuuuuuuuuuuuu' disk_id: 'dddddddddddddddd' spec { name: 'pc' " +
+        spec + " } }");
+  }
+  pb::Answer set(const std::string& what) { return give("vm_set { name: 'pc' " + what + " }"); }
+  void says(const std::string& what) {
+    auto one = running("pc");
+    one.MergeFrom(from_text<pb::VmReport::One>(what));
+    f.report(f.vm("pc").node(), one);
+  }
+  void stop() {
+    f.act("pc", pb::VM_STOP);
+    f.observe("pc", pb::PHASE_STOPPED);
+  }
+  std::string history() const {
+    std::string out;
+    const auto pc = f.vm("pc");
+    for (const auto& event : pc.events()) out += words::say(event.why()) + "\n";
+    return out;
+  }
+};
+
+TEST_F(tpm_cluster, a_vm_with_a_tpm_and_its_copies_go_only_where_swtpm_is) {
+  const auto refused = create("tpm: true placement { node: 1 }");
+  EXPECT_THAT(refused.DebugString(), HasSubstr("lacks swtpm, which a TPM needs"));
+  EXPECT_THAT(refused.hint(), HasSubstr("install the package swtpm on node 1"));
+  const auto pc = create("tpm: true disk_bytes: 1048576").vm();
+  EXPECT_EQ(pc.node(), 2U);
+  ASSERT_NE(firmware_disk_of(pc), nullptr);
+  for (const auto& copy : firmware_disk_of(pc)->copies()) EXPECT_EQ(copy.node(), 2U);
+}
+
+TEST_F(tpm_cluster, a_vm_gets_no_tpm_on_a_node_without_swtpm) {
+  create("disk_bytes: 1048576 placement { node: 1 }");
+  says("");
+  stop();
+  const std::string tpm =
+      "spec { tpm: true } fields: " + std::to_string(pb::VmSpec::kTpmFieldNumber);
+  EXPECT_EQ(set(tpm).message(), "node 1 lacks swtpm, which a TPM needs");
+  EXPECT_FALSE(f.vm("pc").spec().tpm());
+}
+
+TEST_F(tpm_cluster, a_new_tpm_is_asked_for_while_it_is_stopped_and_made_once) {
+  create("tpm: true");
+  says("");
+  EXPECT_EQ(f.vm("pc").tpm_disk(), "");
+  says("tpm_kept: true");
+  const auto pc = f.vm("pc");
+  ASSERT_NE(firmware_disk_of(pc), nullptr);
+  EXPECT_EQ(pc.tpm_disk(), firmware_disk_of(pc)->id());
+  EXPECT_NE(pc.tpm_disk(), "");
+  EXPECT_THAT(set("spec { new_tpm: true }").message(), HasSubstr("is up"));
+  stop();
+  ASSERT_EQ(set("spec { new_tpm: true }").message(), "");
+  f.act("pc", pb::VM_START);
+  says("");
+  EXPECT_TRUE(f.vm("pc").spec().new_tpm()) << "until it is on the disk";
+  says("tpm_kept: true");
+  EXPECT_FALSE(f.vm("pc").spec().new_tpm());
+  EXPECT_THAT(history(), HasSubstr("got a new TPM"));
+}
+
+TEST_F(tpm_cluster, what_a_run_of_windows_has_shown_outlasts_it) {
+  EXPECT_EQ(create("os: OS_WINDOWS disk_bytes: 1048576").vm().spec().stop_timeout_seconds(), 600U);
+  says("windows { emulated_disk: true has_virtio_driver: true clock_offset_seconds: -3600 }");
+  says("windows { emulated_disk: true }");  // its node was restarted, and has not looked yet
+  stop();
+  EXPECT_FALSE(starts_with_emulated_disk(f.vm("pc")));
+  EXPECT_EQ(f.vm("pc").windows().last().clock_offset_seconds(), -3600);
+  EXPECT_THAT(history(), HasSubstr("its disk is virtio from the next start on"));
+}
+
+TEST_F(tpm_cluster, what_cannot_be_is_refused) {
+  const auto refusal = [this](const std::string& spec) { return create(spec).message(); };
+  const std::string windows = "os: OS_WINDOWS disk_bytes: 1048576 ";
+  EXPECT_THAT(refusal("tpm: true process { argv: 'true' }"), HasSubstr("a process has no"));
+  EXPECT_THAT(refusal("new_tpm: true"), HasSubstr("--new-tpm is for a VM with a TPM"));
+  EXPECT_THAT(refusal("hardware: HARDWARE_VIRTIO"), HasSubstr("--hardware is for Windows"));
+  EXPECT_THAT(refusal("os: OS_WINDOWS"), HasSubstr("Windows needs a disk"));
+  EXPECT_THAT(refusal(windows + "qemu { disk_image: '/a' }"), HasSubstr("not from a --disk-image"));
+  EXPECT_THAT(refusal(windows + "first_boot { password_hash: '$6$x' }"),
+              HasSubstr("takes no --user or --password-hash"));
+}
+
+}  // namespace
+}  // namespace blixard::state::testing

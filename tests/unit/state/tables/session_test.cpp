@@ -1,0 +1,276 @@
+// Claims about sessions: a repeated command is answered with its first result.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "runtime/state/tables/sessions.hpp"
+#include "tests/unit/state/helpers.hpp"
+
+namespace blixard::state {
+namespace {
+
+using testing::code_of;
+using testing::fixture;
+using verdict = session_table::verdict;
+
+pb::Command of(pb::Command c, std::string client, std::uint64_t seq) {
+  c.set_client(std::move(client));
+  c.set_seq(seq);
+  return c;
+}
+
+pb::Command cas_command(std::string from, std::string to) {
+  pb::Command c;
+  c.mutable_kv_cas()->set_key("k");
+  c.mutable_kv_cas()->set_expected(std::move(from));
+  c.mutable_kv_cas()->set_value(std::move(to));
+  return c;
+}
+
+TEST(session, a_repeated_command_is_not_executed_again) {
+  fixture f;
+  f.put("k", "a");
+  const auto command = of(cas_command("a", "b"), "c1", 1);
+  const auto first = f.apply(command);
+  EXPECT_FALSE(first.duplicate);
+  f.put("k", "a");  // now the cas would succeed again
+  const auto second = f.apply(command);
+  EXPECT_TRUE(second.duplicate);
+  EXPECT_FALSE(second.changed.kv);
+  EXPECT_EQ(second.answer->SerializeAsString(), first.answer->SerializeAsString());
+  EXPECT_EQ(second.answer->index(), 2) << "the index of the first";
+  EXPECT_EQ(f.get("k").kv().value(), "a");
+}
+
+TEST(session, failures_are_remembered_too) {
+  fixture f;
+  const auto command = of(cas_command("a", "b"), "c1", 1);
+  EXPECT_EQ(code_of(f.run(command)), errc::not_found);
+  f.put("k", "a");
+  EXPECT_EQ(code_of(f.run(command)), errc::not_found);
+  EXPECT_EQ(f.get("k").kv().value(), "a");
+}
+
+TEST(session, the_fast_path_and_the_parsed_one_share_sessions) {
+  fixture f;
+  const auto fast = of(fixture::put_command("k", "v1"), "c", 1);
+  f.run(fast);
+  // Field 2000, unknown: goes through Protobuf.
+  const auto slow = fast.SerializeAsString() + std::string{"\x82\x7d\x01x", 4};
+  EXPECT_TRUE(f.apply_bytes(slow).duplicate);
+}
+
+TEST(session, clients_do_not_see_each_others_sequences) {
+  fixture f;
+  f.run(of(fixture::put_command("a", "1"), "c1", 1));
+  EXPECT_FALSE(f.apply(of(fixture::put_command("b", "1"), "c2", 1)).duplicate);
+  EXPECT_FALSE(f.apply(fixture::put_command("c", "1")).duplicate) << "no client, no session";
+  EXPECT_EQ(f.sm.size().sessions, 2);
+}
+
+TEST(session, commands_of_a_window_may_come_in_any_order_and_all_be_repeated) {
+  fixture f;
+  for (const std::uint64_t seq : {3, 1, 2})
+    EXPECT_FALSE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
+  for (const std::uint64_t seq : {1, 2, 3})
+    EXPECT_TRUE(f.apply(of(fixture::put_command("k", "v"), "c", seq)).duplicate) << seq;
+}
+
+TEST(session, what_is_older_than_the_window_is_not_run_and_its_outcome_unknown) {
+  fixture f;
+  for (std::uint64_t seq = 1; seq <= limits::session_window + 1; ++seq)
+    f.run(of(fixture::put_command("k", std::to_string(seq)), "c", seq));
+  const auto old = f.apply(of(fixture::put_command("k", "1"), "c", 1));
+  EXPECT_EQ(code_of(*old.answer), errc::internal) << "no code that says it never happened";
+  EXPECT_FALSE(old.duplicate);
+  EXPECT_NE(f.get("k").kv().value(), "1");
+  EXPECT_TRUE(f.apply(of(fixture::put_command("k", "2"), "c", 2)).duplicate);
+}
+
+TEST(session, a_sequence_starts_at_one_and_a_client_has_a_short_name) {
+  fixture f;
+  EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), "c", 0))), errc::invalid_argument);
+  EXPECT_EQ(code_of(f.run(of(fixture::put_command("k", "v"), std::string(256, 'c'), 1))),
+            errc::invalid_argument);
+  EXPECT_EQ(f.sm.size().sessions, 0);
+  EXPECT_EQ(f.sm.size().keys, 0);
+}
+
+/// Of the rules that tell one command from another.
+struct newer : fixture {
+  newer() {
+    auto n = node_of(1);
+    n.set_level(limits::level);
+    register_node(n);
+    pb::Command c;
+    c.mutable_cluster_level()->set_level(testing::tested_level());
+    EXPECT_EQ(code_of(run(c)), errc::ok);
+  }
+};
+
+TEST(session, another_command_under_the_same_sequence_is_refused_not_answered_with_the_first) {
+  newer f;
+  f.run(of(fixture::put_command("a", "1"), "c", 1));
+  const auto other = f.apply(of(fixture::put_command("a", "2"), "c", 1));
+  EXPECT_EQ(code_of(*other.answer), errc::conflict);
+  EXPECT_FALSE(other.duplicate);
+  EXPECT_EQ(f.get("a").kv().value(), "1");
+  auto again = of(fixture::put_command("a", "1"), "c", 1);
+  again.set_time_ms(99);  // a repetition has a time of its own
+  EXPECT_TRUE(f.apply(again).duplicate);
+}
+
+TEST(session, a_create_that_is_repeated_may_come_with_another_decision_of_the_leader) {
+  newer f;
+  auto create = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1);
+  create.mutable_vm_create()->set_uuid("0123456789abcdef");
+  EXPECT_EQ(code_of(f.run(create)), errc::ok);
+  create.mutable_vm_create()->mutable_decision()->set_node(7);
+  create.mutable_vm_create()->set_uuid("another uuid too");
+  create.mutable_vm_create()->set_disk_id("and a disk's id.");
+  EXPECT_TRUE(f.apply(create).duplicate);
+  create.mutable_vm_create()->mutable_spec()->set_vcpus(2);
+  EXPECT_EQ(code_of(f.run(create)), errc::conflict);
+}
+
+TEST(session, a_refusal_that_is_repeated_is_told_in_the_same_words_also_after_a_snapshot) {
+  newer f;
+  const auto twice = of(fixture::create_command(fixture::spec_of("web"), 1), "c", 2);
+  f.run(of(fixture::create_command(fixture::spec_of("web"), 1), "c", 1));
+  const auto first = f.run(twice);
+  EXPECT_EQ(first.message(), "VM 'web' exists");
+  const auto same = [&](const pb::Answer& again) {
+    EXPECT_EQ(again.message(), first.message());
+    EXPECT_EQ(again.hint(), first.hint());
+  };
+  same(*f.apply(twice).answer);
+  machine restored;
+  const auto bytes = f.sm.view().encode({});
+  ASSERT_TRUE(restored.load({bytes.data(), bytes.size()}));
+  EXPECT_EQ(restored.digest(), f.sm.digest());
+  const auto again =
+      restored.apply({restored.applied_term(), restored.applied_index().next(), entry_kind::normal,
+                      slice::copy_of(twice.SerializeAsString())});
+  EXPECT_TRUE(again.duplicate);
+  same(*again.answer);
+}
+
+TEST(session, the_words_of_an_answer_are_no_part_of_the_state) {
+  session_table a;
+  session_table b;
+  a.remember("c", 1, 7, "answer", 1, "no node can take it");
+  b.remember("c", 1, 7, "answer", 1, "it fits nowhere");
+  EXPECT_EQ(a.sum(), b.sum());
+  EXPECT_NE(*a.look_up("c", 1).words, *b.look_up("c", 1).words);
+}
+
+TEST(session, beside_the_first_release_a_sequence_alone_says_what_is_repeated) {
+  fixture f;
+  f.run(of(fixture::put_command("a", "1"), "c", 1));
+  EXPECT_TRUE(f.apply(of(fixture::put_command("a", "2"), "c", 1)).duplicate);
+}
+
+TEST(session, a_client_that_was_forgotten_does_not_have_a_command_done_twice) {
+  newer f;
+  f.run(of(fixture::put_command("a", "1"), "forgotten", 7));
+  for (std::size_t i = 0; i < limits::sessions_max; ++i)
+    f.run(of(fixture::put_command("b", "1"), "c" + std::to_string(i), 1 + i % 9));
+  f.put("a", "2");
+  const auto again = f.apply(of(fixture::put_command("a", "1"), "forgotten", 7));
+  EXPECT_EQ(code_of(*again.answer), errc::internal) << "it may have happened, and it has";
+  EXPECT_EQ(f.get("a").kv().value(), "2");
+  // The state is whole after a snapshot, too, and the client goes on with its next command.
+  machine other;
+  const auto bytes = f.sm.view().encode({});
+  ASSERT_TRUE(other.load(bytes.bytes()));
+  EXPECT_EQ(other.digest(), f.sm.digest());
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+  EXPECT_EQ(code_of(f.run(of(fixture::put_command("a", "3"), "forgotten", 8))), errc::ok);
+  EXPECT_EQ(code_of(f.run(of(fixture::put_command("a", "1"), "forgotten", 7))), errc::internal);
+  EXPECT_EQ(f.get("a").kv().value(), "3");
+  EXPECT_EQ(f.sm.digest(), f.sm.digest_from_scratch());
+}
+
+// ---------------------------------------------------------------- the table and its bounds
+
+TEST(session_table, forgets_the_client_that_was_silent_longest) {
+  session_table t{{.clients = 2, .results = 100, .window = 10}};
+  t.remember("a", 1, 1, "ra");
+  t.remember("b", 1, 2, "rb");
+  t.touch("a", 3);
+  t.remember("c", 1, 4, "rc");
+  EXPECT_EQ(t.look_up("a", 1).what, verdict::repeated);
+  EXPECT_EQ(t.look_up("b", 1).what, verdict::fresh) << "forgotten whole, so it is new";
+  EXPECT_EQ(*t.look_up("c", 1).answer, "rc");
+  EXPECT_EQ(t.clients().size(), 2);
+  EXPECT_EQ(t.results().size(), 2);
+}
+
+TEST(session_table, knows_the_highest_sequence_of_so_many_clients_that_it_forgot) {
+  session_table t{{.clients = 1, .results = 100, .window = 10, .forgotten = 2}};
+  t.remember("a", 3, 1, "x", 9);
+  t.remember("a", 5, 2, "x", 9);
+  for (std::uint64_t i = 0; i < 2; ++i) t.remember(std::string(1, 'b' + i), 1, 3 + i, "x", 9);
+  EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::forgotten);
+  EXPECT_EQ(t.look_up("a", 4, 9).what, verdict::forgotten) << "nobody knows whether it was done";
+  EXPECT_EQ(t.look_up("a", 6, 9).what, verdict::fresh);
+  t.remember("d", 1, 5, "x", 9);
+  EXPECT_EQ(t.former().size(), 2);
+  EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::fresh) << "after so many others it is new";
+}
+
+TEST(session_table, a_client_that_comes_back_is_known_whoever_is_forgotten_for_it) {
+  session_table t{{.clients = 1, .results = 100, .window = 10, .forgotten = 1}};
+  t.remember("a", 5, 1, "x", 9);
+  t.remember("b", 1, 2, "x", 9);
+  t.remember("a", 6, 3, "x", 9);
+  EXPECT_EQ(t.look_up("a", 5, 9).what, verdict::forgotten);
+  EXPECT_EQ(t.look_up("b", 1, 9).what, verdict::forgotten);
+}
+
+TEST(session_table, forgets_the_oldest_answer_of_all_but_not_that_it_was_there) {
+  session_table t{{.clients = 10, .results = 2, .window = 10}};
+  t.remember("a", 5, 1, "x");
+  t.remember("b", 1, 2, "y");
+  t.remember("b", 2, 3, "z");
+  EXPECT_EQ(t.look_up("a", 5).what, verdict::forgotten);
+  EXPECT_EQ(t.look_up("a", 5).floor, 5);
+  EXPECT_EQ(t.look_up("a", 6).what, verdict::fresh);
+  EXPECT_EQ(t.look_up("b", 1).what, verdict::repeated);
+}
+
+TEST(session_table, forgets_the_oldest_answers_where_they_have_too_many_bytes) {
+  session_table t{{.clients = 10, .results = 10, .window = 10, .bytes = 1000}};
+  t.remember("a", 1, 1, std::string(900, 'x'));
+  t.remember("b", 1, 2, std::string(100, 'y'));
+  EXPECT_EQ(t.look_up("a", 1).what, verdict::repeated);
+  t.remember("b", 2, 3, "z");
+  EXPECT_EQ(t.look_up("a", 1).what, verdict::forgotten);
+  EXPECT_EQ(t.look_up("b", 1).what, verdict::repeated);
+  t.remember("b", 3, 4, std::string(5000, 'z'));
+  EXPECT_EQ(t.look_up("b", 3).what, verdict::repeated) << "the latest always stays";
+  EXPECT_EQ(t.results().size(), 1);
+  t.remember("b", 4, 5, std::string(1000, 'z'));
+  EXPECT_EQ(t.look_up("b", 4).what, verdict::repeated) << "what is forgotten no longer counts";
+  EXPECT_EQ(t.results().size(), 1);
+}
+
+TEST(session_table, its_sum_is_that_of_what_it_holds) {
+  session_table t{{.clients = 3, .results = 8, .window = 4}};
+  std::uint64_t index = 0;
+  for (std::uint64_t i = 0; i < 200; ++i) {
+    const std::string client(1, static_cast<char>('a' + i * 7 % 5));
+    if (t.look_up(client, i / 5 + 1).what == verdict::fresh)
+      t.remember(client, i / 5 + 1, ++index, "answer " + std::to_string(i));
+    else
+      t.touch(client, ++index);
+    std::size_t counted = 0;
+    t.clients().for_each([&](const session& s) { counted += s.results; });
+    ASSERT_EQ(t.sum_from_scratch(), t.sum()) << i;
+    ASSERT_EQ(counted, t.results().size()) << i;
+    ASSERT_LE(t.clients().size(), 3);
+    ASSERT_LE(t.results().size(), 8);
+  }
+}
+
+}  // namespace
+}  // namespace blixard::state

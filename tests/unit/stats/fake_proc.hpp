@@ -1,0 +1,59 @@
+// A /proc that says what a test wants it to.
+#pragma once
+
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <string>
+
+#include "tests/unit/base/temporary_directory.hpp"
+
+namespace blixard::figures::test {
+
+struct made_up_process {
+  int cpu_seconds = 0;
+  long mebibytes = 0;
+  long read_bytes = 0;
+  long written_bytes = 0;
+  int threads = 1;
+  int start = 77;
+};
+
+class made_up_proc {
+ public:
+  [[nodiscard]] const std::string& path() const { return folder_.path(); }
+
+  void put(const std::string& name, const std::string& text) const {
+    const std::filesystem::path file = folder_ / name;
+    std::filesystem::create_directories(file.parent_path());
+    std::ofstream{file} << text;
+  }
+
+  /// Its time is a quarter in each of the four fields. Its name reads like more fields.
+  void process(int pid, const made_up_process& p) const {
+    const auto n = [](long value) { return std::to_string(value) + " "; };
+    const auto ticks = n(p.cpu_seconds * ::sysconf(_SC_CLK_TCK) / 4);
+    put(std::to_string(pid) + "/stat",
+        n(pid) + "(a) S 9\n9) S 1 1 1 0 -1 4194304 5 6 7 8 " + ticks + ticks + ticks + ticks +
+            "20 0 " + n(p.threads) + "0 " + n(p.start) + "999999 " +
+            n((p.mebibytes << 20) / ::sysconf(_SC_PAGESIZE)) + "18446744073709551615 1\n");
+    put(std::to_string(pid) + "/io", "rchar: 1\nwchar: 2\nread_bytes: " + n(p.read_bytes) +
+                                         "\nwrite_bytes: " + n(p.written_bytes) +
+                                         "\ncancelled_write_bytes: 3\n");
+  }
+
+  /// What the host has got out of the tap `bxt1`, and sent into it; `bxt2` has 1 and 2.
+  void links(const std::string& holder, long received, long sent) const {
+    put(holder + "/net/dev",
+        "Inter-|   Receive |  Transmit\n face |bytes packets|bytes packets\n"
+        "    lo: 5 5 0 0 0 0 0 0 5 5 0 0 0 0 0 0\n  bxt1: " +
+            std::to_string(received) + " 9 0 0 0 0 0 0 " + std::to_string(sent) +
+            " 9 0 0 0 0 0 0\nbxt2:1 9 0 0 0 0 0 0 2 9 0 0 0 0 0 0\n");
+  }
+
+ private:
+  blixard::test::temporary_folder folder_;
+};
+
+}  // namespace blixard::figures::test

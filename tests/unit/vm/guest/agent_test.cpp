@@ -1,0 +1,311 @@
+// The channel to a guest's agent, and what is done by it, against an agent that is played here.
+#include "runtime/vm/guest/agent.hpp"
+
+#include <gtest/gtest.h>
+#include <sys/socket.h>
+
+#include <map>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "messages/guest_limits.hpp"
+#include "runtime/base/text/base64.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/guest/agent_work.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using texts = std::vector<std::string>;
+
+TEST(agent_reader, keeps_the_beginning_of_a_long_text_and_all_that_follows) {
+  agent_reader reader;
+  const auto said =
+      reader.feed(R"({"return":{"a":")" + std::string(agent_reader::line_max_bytes, 'x') +
+                  R"(\"","exitcode":7}})" + "\n");
+  ASSERT_EQ(said.size(), 1U);
+  const auto kept = nlohmann::json::parse(said[0].text);
+  EXPECT_EQ(kept["a"].get<std::string>().size(), agent_reader::text_max_bytes);
+  EXPECT_EQ(kept["exitcode"], 7);
+}
+
+TEST(agent_reader, goes_on_behind_garbage) {
+  agent_reader reader;
+  const auto said =
+      reader.feed(std::string(agent_reader::line_max_bytes, ' ') + "{\"return\":1}\n" +
+                  "{\"half\n" + std::string(100'000, '[') + "\n{\"return\":2}\n");
+  ASSERT_EQ(said.size(), 4U);
+  for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(said[i].kind, qmp_kind::garbage);
+  EXPECT_EQ(said[3].text, "2");
+}
+
+TEST(agent_reader, parses_no_line_of_very_many_values) {
+  const auto kind_of_list = [](std::size_t bytes) {
+    std::string line = "{\"return\":[";
+    while (line.size() < bytes) line += "1,";
+    return agent_reader{}.feed(line + "1]}\n").at(0).kind;
+  };
+  EXPECT_EQ(kind_of_list(agent_reader::structure_max_bytes - 8), qmp_kind::result);
+  EXPECT_EQ(kind_of_list(agent_reader::structure_max_bytes + 8), qmp_kind::garbage);
+}
+
+struct agent_channel : ::testing::Test {
+  test::temp_dir dir;
+  unique_fd listener = listen_unix(dir.path(), name_of::agent).value();
+  unique_fd line;
+  guest_agent channel{dir.path(), [](int) {}};
+  std::uint64_t now_ms = 1000;
+  texts answers;
+
+  void ask(const std::string& command) {
+    channel.ask(
+        {.command = command},
+        [this](const agent_answer& a) { answers.emplace_back(a ? *a : to_string(a.error().code)); },
+        now_ms);
+  }
+  /// What the agent has been sent by now.
+  std::string heard() {
+    channel.work(now_ms);
+    if (unique_fd next{::accept(listener.get(), nullptr, nullptr)}) line = std::move(next);
+    std::string text(4096, '\0');
+    const auto n = ::recv(line.get(), text.data(), text.size(), MSG_DONTWAIT);
+    text.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+    return text;
+  }
+  void say(const std::string& value) const {
+    const auto text = "{\"return\":" + value + "}\n";
+    ::send(line.get(), text.data(), text.size(), MSG_NOSIGNAL);
+  }
+  void greet() {
+    const auto sync = nlohmann::json::parse(heard().substr(1));
+    say("\"left over\"");
+    EXPECT_EQ(heard(), "");
+    say(sync["arguments"]["id"].dump());
+  }
+  /// The agent takes the freeze, and says nothing until the snapshot has stopped waiting for it.
+  void hangs_in_freeze() {
+    channel.freeze(now_ms);
+    greet();
+    EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+    channel.work(now_ms = channel.deadline().value());
+    channel.thaw(now_ms);
+    for (; channel.holds_guest(); (void)heard()) now_ms = channel.deadline().value();
+  }
+  static std::string asked(const std::string& command) {
+    return "{\"execute\":\"" + command + "\"}\n";
+  }
+};
+
+TEST_F(agent_channel, asks_one_question_at_a_time_and_hangs_up_when_idle) {
+  ask("a");
+  ask("b");
+  greet();
+  EXPECT_EQ(heard(), asked("a"));
+  say("1");
+  EXPECT_EQ(heard(), asked("b"));
+  say("2");
+  EXPECT_EQ(heard(), "");
+  EXPECT_EQ(answers, (texts{"1", "2"}));
+  channel.work(channel.deadline().value());
+  EXPECT_FALSE(channel.deadline());
+}
+
+TEST_F(agent_channel, sends_nothing_to_an_agent_that_is_not_heard) {
+  ask("guest-exec");
+  ask("behind-it");
+  EXPECT_EQ(heard().find("guest-exec"), std::string::npos);
+  now_ms = channel.deadline().value();
+  EXPECT_EQ(heard(), "");
+  EXPECT_EQ(now_ms, 6000U);
+  EXPECT_EQ(answers, (texts{"timeout", "unavailable"}));
+}
+
+TEST_F(agent_channel, does_not_take_a_late_answer_for_that_of_the_next_question) {
+  ask("slow");
+  greet();
+  EXPECT_EQ(heard(), asked("slow"));
+  channel.work(now_ms += 5000);
+  ask("next");
+  greet();
+  EXPECT_EQ(heard(), asked("next"));
+  say("2");
+  channel.work(now_ms);
+  EXPECT_EQ(answers, (texts{"timeout", "2"}));
+}
+
+TEST_F(agent_channel, freezes_before_all_who_wait_and_lets_them_wait_for_the_thaw) {
+  ask("a");
+  channel.freeze(now_ms);
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+  say("1");
+  EXPECT_EQ(heard(), "");
+  EXPECT_EQ(channel.is_frozen(), true);
+  channel.thaw(now_ms);
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  say("1");
+  EXPECT_EQ(heard(), asked("a"));
+}
+
+TEST_F(agent_channel, thaws_a_guest_however_late_its_agent_comes_back) {
+  hangs_in_freeze();
+  for (const auto until_ms = now_ms + 600'000; now_ms < until_ms; (void)heard())
+    now_ms = channel.deadline().value();
+  while (channel.deadline().value() != now_ms + guest_agent::thaw_later_ms) {
+    now_ms = *channel.deadline();
+    (void)heard();
+  }
+  now_ms += guest_agent::thaw_later_ms;
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  say("1");
+  channel.work(now_ms);
+  channel.work(now_ms + guest_agent::idle_ms);
+  EXPECT_FALSE(channel.deadline());
+}
+
+TEST_F(agent_channel, thaws_a_guest_that_an_earlier_process_has_left_frozen) {
+  const auto restart = [&] {
+    channel.reset();
+    while (unique_fd{::accept(listener.get(), nullptr, nullptr)}) continue;
+    channel.resume(now_ms);
+  };
+  hangs_in_freeze();
+  restart();
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  say("1");
+  channel.work(now_ms);
+  restart();
+  EXPECT_FALSE(channel.holds_guest()) << "that thaw was answered";
+  hangs_in_freeze();
+  channel.forget_thaw();
+  restart();
+  EXPECT_FALSE(channel.holds_guest()) << "the guest has booted since";
+}
+
+TEST_F(agent_channel, does_not_take_a_late_thaw_for_that_of_the_next_freeze) {
+  hangs_in_freeze();
+  now_ms = channel.deadline().value();
+  greet();
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-thaw"));
+  channel.freeze(now_ms);
+  say("1");
+  EXPECT_EQ(heard(), asked("guest-fsfreeze-freeze"));
+  EXPECT_TRUE(channel.holds_guest());
+}
+
+TEST_F(agent_channel, owes_no_thaw_to_a_guest_that_has_ended) {
+  hangs_in_freeze();
+  channel.work(now_ms = channel.deadline().value());
+  channel.reset();
+  channel.work(now_ms);
+  EXPECT_FALSE(channel.deadline());
+}
+
+TEST_F(agent_channel, hangs_up_on_an_agent_that_floods_it) {
+  for (const std::size_t more : {0U, 1U}) {
+    ask("a");
+    greet();  // two lines, and the answer is a third
+    EXPECT_EQ(heard(), asked("a"));
+    const std::string noise(guest_agent::lines_max - 3 + more, '\n');
+    ::send(line.get(), noise.data(), noise.size(), MSG_NOSIGNAL);
+    say("1");
+    channel.work(now_ms);
+    channel.work(now_ms = channel.deadline().value());
+  }
+  EXPECT_EQ(answers, (texts{"1", "timeout"}));
+}
+
+TEST_F(agent_channel, lets_only_so_many_wait_and_tells_them_when_the_guest_ends) {
+  for (std::size_t i = 0; i <= guest_agent::waiting_max; ++i) ask("a");
+  EXPECT_EQ(answers, texts{"unavailable"});
+  channel.reset();
+  EXPECT_EQ(answers.size(), guest_agent::waiting_max + 1);
+}
+
+// ---------------------------------------------------------------- commands and files
+
+struct agent_work : ::testing::Test {
+  std::map<std::string, agent_answer> says{{"guest-exec", R"({"pid":42})"},
+                                           {"guest-exec-status", R"({"exited":false})"},
+                                           {"guest-file-open", "7"},
+                                           {"guest-file-seek", "{}"},
+                                           {"guest-file-close", "{}"}};
+  std::vector<agent_question> questions;
+  std::uint64_t now_ms = 0;
+  const ask_agent agent = [this](agent_question q, const agent_handler& done) {
+    done(says.at(q.command));
+    questions.push_back(std::move(q));
+  };
+
+  guest_command::outcome run() {
+    pb::GuestExec order;
+    order.add_argv("df");
+    order.add_argv("-h");
+    order.set_input("in");
+    order.set_timeout_ms(3000);
+    guest_command command{agent, order, guest_command::output::kept, now_ms};
+    while (const auto at = command.deadline()) command.work(now_ms = std::max(now_ms, *at));
+    return command.end().value();
+  }
+  file_piece::outcome move(std::uint32_t read_bytes, const std::string& data) {
+    pb::GuestFile order;
+    order.set_path("/f");
+    order.set_offset(5);
+    order.set_read_bytes(read_bytes);
+    order.set_data(data);
+    file_piece piece{agent, order};
+    while (piece.is_due()) piece.work();
+    return piece.end().value();
+  }
+};
+
+TEST_F(agent_work, a_command_ends_with_its_code_and_bounded_output) {
+  says["guest-exec-status"] = R"({"exited":true,"exitcode":3,"err-data":"bm8=","out-data":")" +
+                              base64_of(std::string(guest_limits::output_bytes + 1, 'x')) + "\"}";
+  const auto end = run().value();
+  EXPECT_EQ(questions[0].arguments,
+            R"({"arg":["-h"],"capture-output":true,"input-data":"aW4=","path":"df"})");
+  EXPECT_EQ(end.exit_code(), 3U);
+  EXPECT_EQ(end.err(), "no");
+  EXPECT_EQ(end.out().size(), guest_limits::output_bytes);
+  EXPECT_TRUE(end.truncated());
+  says["guest-exec-status"] = R"({"exited":true,"signal":9})";
+  EXPECT_EQ(run().value().exit_code(), 137U);
+}
+
+TEST_F(agent_work, a_command_is_killed_when_its_time_is_over) {
+  EXPECT_EQ(run().error().code, errc::cancelled);
+  EXPECT_EQ(now_ms, 3200U);
+  EXPECT_NE(questions.at(questions.size() - 3).arguments.find("kill -KILL"), std::string::npos);
+}
+
+TEST_F(agent_work, a_command_is_no_success_where_the_agent_does_not_say_so) {
+  for (const char* status : {R"({"exited":true})", R"({"exited":true,"exitcode":"0"})"}) {
+    says["guest-exec-status"] = status;
+    EXPECT_EQ(run().error().code, errc::invalid_argument) << status;
+  }
+  says["guest-exec-status"] = tl::unexpected(make_error(errc::invalid_argument, "no such pid"));
+  EXPECT_EQ(run().error().code, errc::connection_lost);
+  says["guest-exec"] = "[]";
+  EXPECT_EQ(run().error().code, errc::invalid_argument);
+}
+
+TEST_F(agent_work, a_piece_is_as_long_as_was_asked_for_and_its_file_is_closed_in_any_case) {
+  says["guest-file-read"] = R"({"count":2,"buf-b64":"bm8="})";
+  EXPECT_EQ(move(2, "").value().data(), "no");
+  EXPECT_EQ(questions[1].arguments, R"({"handle":7,"whence":0,"offset":5})");
+  EXPECT_FALSE(move(1, ""));
+  says["guest-file-write"] = R"({"count":2})";
+  EXPECT_EQ(move(0, "ab").value().bytes(), 2U);
+  EXPECT_EQ(move(0, "abc").error().message, "not all was written: is its disk full?");
+  EXPECT_EQ(questions.back().command, "guest-file-close");
+  says["guest-file-close"] = tl::unexpected(make_error(errc::invalid_argument, "no space"));
+  EXPECT_EQ(move(0, "ab").error().message, "no space");
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,247 @@
+#include "runtime/vm/guest/guest_identity.hpp"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <cstring>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/describe/reasons.hpp"
+#include "runtime/vm/clone_tool/embedded.hpp"
+#include "runtime/vm/clone_tool/protocol.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+using testing::ElementsAre;
+using testing::IsEmpty;
+
+keeper::order order_in(const std::string& bytes) {
+  keeper::order out;
+  EXPECT_EQ(bytes.size(), sizeof out);
+  if (bytes.size() == sizeof out) std::memcpy(&out, bytes.data(), sizeof out);
+  return out;
+}
+
+/// An agent with a keeper behind it, and a clock.
+class identity : public testing::Test {
+ protected:
+  ask_agent agent() {
+    return [this](const agent_question& q, const agent_handler& done) {
+      if (q.command != unanswered)
+        done(answer(q.command, json::parse(q.arguments, nullptr, false)));
+    };
+  }
+
+  /// Empty: it has ended well.
+  std::string end_of(identity_step step) {
+    for (int turns = 0; !step.end() && turns < 10'000; ++turns) {
+      now_ms = std::max(now_ms, step.deadline().value());
+      step.work(now_ms);
+    }
+    EXPECT_FALSE(step.deadline());
+    const auto& end = step.end().value();
+    return end ? "" : words::say(end.error());
+  }
+
+  std::string prepare() { return end_of(identity_step::prepare(agent(), who, now_ms)); }
+  std::string release() { return end_of(identity_step::release(agent(), now_ms)); }
+  std::string renew() { return end_of(identity_step::renew(agent(), who, fresh, now_ms)); }
+
+  void refuse(const std::string& command, errc code, const std::string& text) {
+    refusals.insert_or_assign(command, make_error(code, text));
+  }
+  void command_ends(int code, const std::string& out, const std::string& err = "") {
+    status = {{"exited", true},
+              {"exitcode", code},
+              {"out-data", base64_of(out)},
+              {"err-data", base64_of(err)}};
+  }
+
+  guest_identity who{.uuid = "the-uuid",
+                     .hostname = "job-1",
+                     .links = {{"\x02\xbb\x0a\x4d\x01\x05", "default", "10.77.1.5", "fd00::105"},
+                               {"\x52\x54\x01\x02\x03\x04", "lan", "", ""}}};
+  fresh_start fresh{.random = std::string(32, 'e') + std::string(16, '\x1d'), .unix_ms = 5'000'000};
+  std::uint64_t now_ms = 0;
+
+  std::uint64_t appears_ms = 0;
+  std::uint64_t keeper_answers_ms = 0;
+  std::string keeper_says = keeper::done;
+  std::string unanswered;
+  std::string disabled;
+  std::map<std::string, error> refusals;
+  json status{{"exited", true}, {"exitcode", 0}, {"out-data", base64_of(keeper::done)}};
+
+  std::vector<json> commands;
+  std::vector<keeper::order> orders;
+  std::map<int, std::string> open_files;
+  int reads = 0;
+
+ private:
+  agent_answer answer(const std::string& command, const json& arguments) {
+    if (now_ms < appears_ms) return tl::unexpected(make_error(errc::unsupported, "no agent runs"));
+    if (refusals.contains(command)) return tl::unexpected(refusals.at(command));
+    if (command == "guest-info") return info().dump();
+    if (command == "guest-exec-status") return status.dump();
+    if (command == "guest-exec") {
+      commands.push_back(arguments);
+      return R"({"pid":7})";
+    }
+    if (command == "guest-file-open") {
+      open_files[++handles_] = arguments.at("path");
+      return std::to_string(handles_);
+    }
+    const int handle = arguments.at("handle");
+    if (command == "guest-file-read") {
+      EXPECT_EQ(open_files.at(handle), keeper::answer_path);
+      ++reads;
+      const bool is_done = !orders.empty() && now_ms >= keeper_answers_ms;
+      return json{{"buf-b64", base64_of(is_done ? keeper_says : "")}}.dump();
+    }
+    if (command == "guest-file-write") {
+      EXPECT_EQ(open_files.at(handle), keeper::orders_path);
+      unflushed_ = bytes_of_base64(arguments.at("buf-b64").get<std::string>()).value();
+      return "{}";
+    }
+    if (open_files.at(handle) == keeper::orders_path && !unflushed_.empty())
+      orders.push_back(order_in(unflushed_));
+    open_files.erase(handle);
+    return "{}";
+  }
+
+  [[nodiscard]] json info() const {
+    auto all = json::array();
+    for (const std::string name :
+         {"exec", "exec-status", "file-open", "file-read", "file-write", "file-close", "ping"})
+      all.push_back({{"name", "guest-" + name}, {"enabled", "guest-" + name != disabled}});
+    return {{"supported_commands", all}};
+  }
+
+  int handles_ = 1000;
+  std::string unflushed_;
+};
+
+TEST_F(identity, a_guest_is_prepared_by_one_command_that_brings_the_keeper_and_names_its_links) {
+  EXPECT_EQ(prepare(), "");
+  ASSERT_EQ(commands.size(), 1U);
+  const auto program = bytes_of_base64(commands[0].at("input-data").get<std::string>()).value();
+  EXPECT_TRUE(program.starts_with("\177ELF"));
+  EXPECT_LT(program.size(), 32U * 1024) << "an emulated agent takes its time to read it";
+  const auto& words = commands[0].at("arg");
+  EXPECT_EQ(words.back(), std::string{keeper::script()});
+  const auto order = order_in(bytes_of_hex(words.at(words.size() - 2).get<std::string>()));
+  EXPECT_EQ(order.what, keeper::verb::hold);
+  EXPECT_EQ(order.hold_ms, identity_step::hold_ms);
+  EXPECT_EQ(order.link_count, 2U);
+  EXPECT_THAT(order.links[1].mac, ElementsAre(0x52, 0x54, 1, 2, 3, 4));
+}
+
+TEST_F(identity, a_guest_that_cannot_be_prepared_says_why) {
+  const std::string not_held = "the guest's programs could not be held still: ";
+  const std::string not_linux =
+      "only a copy of Linux on x86-64 gets its own identity, and the guest is none: ";
+  command_ends(0, "its Linux is too old");
+  EXPECT_EQ(prepare(), not_held + "its Linux is too old");
+  command_ends(1, "", "cat: no space\xff\nmore");
+  EXPECT_EQ(prepare(), not_held + "cat: no space?");
+  command_ends(0, "");
+  EXPECT_EQ(prepare(), not_held + "what was to hold them has ended");
+  command_ends(64, "FreeBSD amd64\n");
+  EXPECT_EQ(prepare(), not_linux + "FreeBSD amd64");
+  status = {{"exited", false}};
+  EXPECT_EQ(prepare(), not_held + "it has taken too long");
+  unanswered = "guest-exec-status";
+  EXPECT_EQ(prepare(), not_held + "its agent does not answer");
+  refuse("guest-exec", errc::invalid_argument, "Failed to execute (No such file or directory)");
+  EXPECT_EQ(prepare(), not_linux + "it has no /bin/sh");
+}
+
+TEST_F(identity, nothing_is_held_where_the_agent_could_not_release_it) {
+  disabled = "guest-file-write";
+  EXPECT_EQ(prepare(),
+            "the guest's agent forbids a command that gives a copy its own identity: "
+            "guest-file-write");
+  appears_ms = UINT64_MAX;
+  EXPECT_EQ(prepare(),
+            "no agent (qemu-guest-agent) ran in the guest, so its copies would share keys, random "
+            "numbers and addresses (the default guest gets one by `blixard guest --agent`)");
+  EXPECT_THAT(commands, IsEmpty());
+}
+
+TEST_F(identity, a_copy_is_told_who_it_is_without_a_new_process_and_with_the_time_of_the_telling) {
+  appears_ms = 100;
+  keeper_answers_ms = 400;
+  EXPECT_EQ(renew(), "");
+  EXPECT_LT(now_ms, 460U);
+  EXPECT_THAT(commands, IsEmpty());
+  EXPECT_THAT(open_files, IsEmpty());
+  ASSERT_EQ(orders.size(), 1U);
+  const auto& order = orders[0];
+  EXPECT_EQ(order.what, keeper::verb::renew);
+  EXPECT_EQ(order.unix_ms, fresh.unix_ms + appears_ms);
+  EXPECT_THAT(order.entropy, testing::Each('e'));
+  EXPECT_STREQ(order.machine_id.data(), "1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d1d");
+  EXPECT_STREQ(order.instance_id.data(), "the-uuid");
+  EXPECT_STREQ(order.hostname.data(), "job-1");
+  EXPECT_STREQ(order.links[0].network.data(), "default");
+  EXPECT_THAT(order.links[0].address, ElementsAre(10, 77, 1, 5));
+  EXPECT_THAT(order.links[0].address6,
+              ElementsAre(0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 5));
+  EXPECT_THAT(order.links[1].address, testing::Each(0));
+}
+
+TEST_F(identity, a_copy_that_is_not_renewed_says_why_in_time_and_leaves_no_file_open) {
+  const std::string not_renewed = "the copy did not get its own identity: ";
+  keeper_says = "/etc/blixard/renew.d/app has ended with 3";
+  EXPECT_EQ(renew(), not_renewed + keeper_says);
+  keeper_answers_ms = UINT64_MAX;
+  const auto began_ms = now_ms;
+  EXPECT_EQ(renew(), not_renewed + "it has taken too long");
+  EXPECT_EQ(now_ms, began_ms + identity_step::within_ms);
+  EXPECT_LT(reads, 300);
+  refuse("guest-file-write", errc::timeout, "it does not answer");
+  EXPECT_EQ(renew(), not_renewed + "it does not answer");
+  EXPECT_THAT(open_files, IsEmpty());
+  refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
+  EXPECT_EQ(renew(), not_renewed + "its programs were not held when its memory was saved");
+  appears_ms = UINT64_MAX;
+  EXPECT_EQ(renew(), not_renewed + "no agent runs");
+}
+
+TEST_F(identity, a_release_is_harmless_where_nothing_is_held_and_waits_for_a_guest_that_stands) {
+  EXPECT_EQ(release(), "");
+  ASSERT_EQ(orders.size(), 1U);
+  EXPECT_EQ(orders[0].what, keeper::verb::release);
+  EXPECT_NE(orders[0].entropy, keeper::order{}.entropy);
+  refuse("guest-file-open", errc::invalid_argument, "No such file or directory");
+  EXPECT_EQ(release(), "");
+  refuse("guest-file-open", errc::unavailable, "the guest does not run");
+  EXPECT_EQ(release(), "the guest's programs go on only within a minute: it has taken too long");
+  appears_ms = UINT64_MAX;
+  EXPECT_EQ(release(), "");
+}
+
+TEST(identity_of_a_vm, has_its_host_name_and_the_links_that_its_guest_has) {
+  pb::Vm vm;
+  vm.mutable_spec()->set_name("web");
+  vm.add_nics()->set_address("10.77.0.5");
+  EXPECT_EQ(identity_of(vm, "u", true).hostname, "web");
+  EXPECT_EQ(identity_of(vm, "u", true).links.at(0).address, "10.77.0.5");
+  EXPECT_TRUE(identity_of(vm, "u", false).links.empty());
+  vm.mutable_spec()->mutable_first_boot()->set_hostname("www");
+  EXPECT_EQ(identity_of(vm, "u", true).hostname, "www");
+  EXPECT_NE(fresh_start::now().random, fresh_start::now().random);
+}
+
+}  // namespace
+}  // namespace blixard::vm

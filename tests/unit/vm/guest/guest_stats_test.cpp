@@ -1,0 +1,66 @@
+// Claims about what is believed of a guest's word on its memory and its file systems.
+#include "runtime/vm/guest/guest_stats.hpp"
+
+#include <gmock/gmock.h>
+
+#include <string>
+
+namespace blixard::vm {
+namespace {
+
+std::string balloon_says(const std::string& total, const std::string& available,
+                         const std::string& at = "17") {
+  return R"({"stats":{"stat-free-memory":1,"stat-total-memory":)" + total +
+         R"(,"stat-available-memory":)" + available + R"(},"last-update":)" + at + "}";
+}
+
+std::string mounted(const std::string& device, const std::string& mount, const std::string& used,
+                    const std::string& type = "ext4") {
+  return R"({"name":")" + device + R"(","mountpoint":")" + mount + R"(","type":")" + type +
+         R"(","used-bytes":)" + used + R"(,"total-bytes":100},)";
+}
+
+std::vector<std::string> mounts_in(const std::string& items) {
+  std::vector<std::string> out;
+  for (const auto& one : file_systems_in("[" + items + "7]"))
+    out.push_back(one.mount() + " " + std::to_string(one.used_bytes()));
+  return out;
+}
+
+TEST(guest_figures, memory_is_what_the_guest_could_not_free_and_nothing_where_it_has_not_said_it) {
+  const auto said = guest_memory_in(balloon_says("1000", "300"));
+  ASSERT_TRUE(said);
+  EXPECT_EQ(said->used_bytes, 700U);
+  EXPECT_EQ(said->said_at, 17U);
+  for (const auto& text :
+       {balloon_says("18446744073709551615", "300"), balloon_says("1000", "-1"),
+        balloon_says("1000", "1001"), balloon_says("1000", "300", "0"), balloon_says("\"x\"", "1"),
+        std::string{"{}"}, std::string{R"({"stats":3})"}, std::string{"["}})
+    EXPECT_FALSE(guest_memory_in(text)) << text;
+}
+
+TEST(guest_figures, file_systems_are_those_that_can_fill_up_each_once_the_fullest_first) {
+  EXPECT_THAT(
+      mounts_in(mounted("vda1", "/", "10") + mounted("vda1", "/bound", "10") +
+                mounted("vdb", "/var", "95") + mounted("vdc", "/var", "5") +
+                mounted("loop0", "/snap/core", "100", "squashfs") + mounted("vdd", "/more", "101") +
+                mounted("vde", "/less", "-1") + R"({"name":"old","mountpoint":"/old"},)"),
+      ::testing::ElementsAre("/var 95", "/ 10"));
+  for (const char* text : {"", "{}", "[[]]", "null"}) EXPECT_TRUE(file_systems_in(text).empty());
+}
+
+TEST(guest_figures, a_guest_decides_neither_how_much_is_kept_nor_what_a_terminal_does) {
+  EXPECT_THAT(mounts_in(mounted("a", R"(/\u001b[2J\né)", "1")),
+              ::testing::ElementsAre("/?[2J??? 1"));
+  EXPECT_THAT(mounts_in(mounted("a", std::string(1000, 'x'), "1")),
+              ::testing::ElementsAre(std::string(mount_max_bytes, 'x') + " 1"));
+  std::string many;
+  for (int i = 0; i < 100; ++i)
+    many += mounted(std::to_string(i), "/" + std::to_string(i), std::to_string(i));
+  ASSERT_EQ(mounts_in(many).size(), file_systems_max);
+  EXPECT_EQ(mounts_in(many).front(), "/99 99");
+  EXPECT_TRUE(mounts_in(many + std::string(1 << 20, ' ')).empty());
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,287 @@
+// Viewers and pictures of a screen, with a QEMU that the test plays.
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <functional>
+#include <numeric>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/vm_screen.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/vm/guest/screen_budget.hpp"
+#include "runtime/vm/guest/screen_viewers.hpp"
+#include "runtime/vm/guest/screenshots.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+#include "runtime/vm/qemu/screen_devices.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using call = pb::ScreenCall;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+call call_of(call::Step step, std::uint64_t id, std::uint64_t offset = 0, std::string data = {}) {
+  call out;
+  out.set_step(step);
+  out.set_id(id);
+  out.set_offset(offset);
+  out.set_data(std::move(data));
+  out.set_wait_ms(1000);
+  return out;
+}
+
+struct answered : ::testing::Test {
+  std::uint64_t now_ms = 1;
+  screen_budget budget;
+  pb::ScreenPiece last;
+  std::vector<std::string> answers;  // their data, or the name of their error
+
+  screen_answer keep() {
+    return [this](const tl::expected<pb::ScreenPiece, error>& got) {
+      if (got) last = *got;
+      answers.push_back(got ? got->data() : "!" + std::string{to_string(got.error().code)});
+    };
+  }
+  std::vector<std::string> news() { return std::exchange(answers, {}); }
+};
+
+struct viewers : answered {
+  std::vector<unique_fd> of_qemu;
+  screen_viewers all{budget, [this]() -> tl::expected<unique_fd, error> {
+                       int pair[2];
+                       if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair) != 0)
+                         return tl::unexpected(system_error("socketpair"));
+                       of_qemu.emplace_back(pair[0]);
+                       return unique_fd{pair[1]};
+                     }};
+
+  std::vector<std::string> ask(const call& c) {
+    all.take(c, keep(), now_ms);
+    return news();
+  }
+  std::vector<std::string> after(std::uint64_t ms) {
+    all.work(now_ms += ms);
+    return news();
+  }
+  void qemu_says(const std::string& text) {
+    ASSERT_EQ(::send(of_qemu[0].get(), text.data(), text.size(), 0), std::ssize(text));
+  }
+  std::string qemu_hears() {
+    std::string text(100, '\0');
+    const auto n = ::recv(of_qemu[0].get(), text.data(), text.size(), 0);
+    return n == 0 ? "the end" : text.substr(0, static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+  }
+};
+
+TEST_F(viewers, get_a_piece_again_until_they_ask_for_what_follows_it) {
+  EXPECT_FALSE(all.deadline());
+  ask(call_of(call::OPEN, 7));
+  EXPECT_THAT(ask(call_of(call::OPEN, 7)), ElementsAre(""));
+  EXPECT_EQ(of_qemu.size(), 1U);
+  EXPECT_THAT(ask(call_of(call::READ, 7)), IsEmpty());
+  qemu_says("one");
+  EXPECT_THAT(after(1), ElementsAre("one"));
+  qemu_says("two");
+  EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre("one"));
+  EXPECT_THAT(ask(call_of(call::READ, 7, 4)), ElementsAre("!invalid_argument"));
+  EXPECT_THAT(ask(call_of(call::READ, 7, 3)), ElementsAre("two"));
+  EXPECT_THAT(ask(call_of(call::READ, 7, 6)), IsEmpty());
+  EXPECT_EQ(all.deadline(), now_ms + 1000);
+  EXPECT_THAT(after(1000), ElementsAre(""));
+}
+
+TEST_F(viewers, press_no_key_twice) {
+  ask(call_of(call::OPEN, 7));
+  ask(call_of(call::WRITE, 7, 0, "ab"));
+  ask(call_of(call::WRITE, 7, 0, "abc"));
+  ask(call_of(call::WRITE, 7, 0, "a"));
+  EXPECT_EQ(last.bytes(), 3U);
+  EXPECT_THAT(ask(call_of(call::WRITE, 7, 4, "e")), ElementsAre("!invalid_argument"));
+  EXPECT_EQ(qemu_hears(), "abc");
+}
+
+TEST_F(viewers, hear_when_qemu_ends_and_are_not_known_afterwards) {
+  ask(call_of(call::OPEN, 7));
+  ask(call_of(call::READ, 7));
+  of_qemu.clear();
+  EXPECT_THAT(after(1), ElementsAre("!conflict"));
+  EXPECT_THAT(ask(call_of(call::WRITE, 7, 0, "a")), ElementsAre("!conflict"));
+  EXPECT_FALSE(all.deadline());
+}
+
+TEST_F(viewers, that_have_gone_without_a_word_make_room_and_are_forgotten) {
+  for (std::uint64_t id = 1; id <= screen_viewers::viewers_max; ++id) ask(call_of(call::OPEN, id));
+  EXPECT_THAT(ask(call_of(call::OPEN, 99)), ElementsAre("!overloaded"));
+  after(screen_viewers::yields_after_ms);
+  ask(call_of(call::READ, 1));
+  EXPECT_THAT(ask(call_of(call::OPEN, 99)), ElementsAre(""));
+  EXPECT_THAT(ask(call_of(call::READ, 2)), ElementsAre("!conflict"));
+  EXPECT_EQ(qemu_hears(), "");
+  after(1000);
+  after(screen_viewers::gone_after_ms);
+  EXPECT_EQ(qemu_hears(), "the end");
+  EXPECT_FALSE(all.deadline());
+}
+
+TEST_F(viewers, of_other_vms_take_places_of_the_node) {
+  std::vector<screen_budget::place> others;
+  while (others.size() + 1 < screen_budget::viewers_max)
+    others.push_back(budget.admit_viewer().value());
+  EXPECT_THAT(ask(call_of(call::OPEN, 1)), ElementsAre(""));
+  EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre("!overloaded"));
+  EXPECT_EQ(of_qemu.size(), 1U);
+  ask(call_of(call::CLOSE, 1));
+  EXPECT_THAT(ask(call_of(call::OPEN, 2)), ElementsAre(""));
+  all.end_all();
+  EXPECT_TRUE(budget.admit_viewer());
+}
+
+TEST_F(viewers, get_small_pieces_while_much_is_under_way_and_lose_no_byte) {
+  constexpr auto small = screen_budget::piece_min_bytes;
+  const std::string first(small, 'a');
+  const std::string rest(3 * small, 'b');
+  ask(call_of(call::OPEN, 7));
+  qemu_says(first + rest);
+  while (budget.take(99, 0, screen_piece_bytes, now_ms) > small) {
+  }
+  EXPECT_THAT(ask(call_of(call::READ, 7)), ElementsAre(first));
+  after(screen_budget::under_way_ms);
+  EXPECT_THAT(ask(call_of(call::READ, 7, small)), ElementsAre(rest));
+}
+
+TEST_F(viewers, have_whole_pieces_when_they_are_alone) {
+  ask(call_of(call::OPEN, 7));
+  for (std::size_t i = 0; i < 3; ++i) {
+    qemu_says(std::string(screen_piece_bytes, 'x'));
+    ask(call_of(call::READ, 7, i * screen_piece_bytes));
+    ASSERT_EQ(last.data().size(), screen_piece_bytes);
+  }
+}
+
+TEST(screen_budget, is_shared_equally_by_all_viewers_of_a_node) {
+  screen_budget budget;
+  std::vector<std::uint64_t> offsets(screen_budget::viewers_max);
+  std::vector<std::size_t> pieces(offsets.size());
+  for (int round = 0; round < 100; ++round)
+    for (std::size_t id = 0; id < offsets.size(); ++id) {
+      budget.has_arrived(id, offsets[id]);
+      pieces[id] = budget.take(id, offsets[id], screen_piece_bytes, 1);
+      offsets[id] += pieces[id];
+      ASSERT_LE(std::reduce(pieces.begin(), pieces.end()),
+                screen_budget::bytes_max + pieces.size() * screen_budget::piece_min_bytes);
+    }
+  EXPECT_LE(std::reduce(pieces.begin(), pieces.end()), screen_budget::bytes_max);
+  EXPECT_LT(std::ranges::max(pieces), 2 * std::ranges::min(pieces));
+}
+
+struct pictures : answered {
+  test::temp_dir dir;
+  std::vector<std::function<void(tl::expected<std::string, error>)>> dumps;
+  screen_pictures all{budget, dir.path(), [this](const char*, const std::string&, auto done) {
+                        dumps.push_back(std::move(done));
+                      }};
+
+  void ask(std::uint64_t id = 0, std::uint64_t offset = 0) {
+    all.take(call_of(call::PICTURE, id, offset), keep(), now_ms);
+  }
+  void qemu_dumps(const std::string& bytes) {
+    ASSERT_TRUE(write_file(dir.path() + "/" + screen_pictures::file_name, bytes, false));
+    dumps.back()("{}");
+    all.work(now_ms);
+  }
+};
+
+TEST_F(pictures, are_never_older_than_the_request_and_shared_by_who_waits) {
+  ask();
+  for (std::size_t i = 0; i <= screen_pictures::waiting_max; ++i) ask();
+  EXPECT_THAT(news(), ElementsAre("!overloaded"));
+  qemu_dumps("first");
+  EXPECT_THAT(news(), ElementsAre("first"));
+  EXPECT_EQ(dumps.size(), 1U);
+  ASSERT_EQ(all.deadline(), now_ms + screen_pictures::pause_ms);
+  all.work(now_ms += screen_pictures::pause_ms);
+  qemu_dumps("second");
+  EXPECT_EQ(news(), std::vector<std::string>(screen_pictures::waiting_max, "second"));
+  EXPECT_FALSE(all.deadline());
+  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+}
+
+TEST_F(pictures, that_take_several_pieces_stay_the_same_for_a_while) {
+  std::vector<std::uint64_t> ids;
+  for (std::size_t i = 0; i <= screen_pictures::kept_max; ++i) {
+    now_ms += screen_budget::under_way_ms;
+    ask();
+    qemu_dumps(std::string(screen_piece_bytes, 'x') + std::to_string(i));
+    ids.push_back(last.id());
+  }
+  news();
+  ask(ids[0], screen_piece_bytes);
+  ask(ids[1], screen_piece_bytes);
+  ask(ids[1], screen_piece_bytes + 1);
+  EXPECT_THAT(news(), ElementsAre("!conflict", "1", "!invalid_argument"));
+  all.work(now_ms + screen_pictures::kept_ms);
+  EXPECT_FALSE(all.deadline());
+}
+
+TEST_F(pictures, are_refused_while_the_node_has_too_many_waiting_or_under_way) {
+  for (std::size_t i = 1; i < screen_budget::askers_max; ++i)
+    ASSERT_EQ(budget.take(99, i, 1, now_ms), 1U);
+  ask();
+  ask();
+  EXPECT_THAT(news(), ElementsAre("!overloaded"));
+  qemu_dumps("first");
+  ask();
+  EXPECT_THAT(news(), ElementsAre("first", "!overloaded"));
+  now_ms += screen_budget::under_way_ms;
+  ask();
+  qemu_dumps("second");
+  EXPECT_THAT(news(), ElementsAre("second"));
+}
+
+TEST_F(pictures, of_one_piece_come_in_several_while_much_is_under_way) {
+  const std::string first(screen_budget::piece_min_bytes, 'a');
+  while (budget.take(99, 0, screen_piece_bytes, now_ms) > first.size()) {
+  }
+  ask();
+  qemu_dumps(first + "rest");
+  ask(last.id(), first.size());
+  EXPECT_THAT(news(), ElementsAre(first, "rest"));
+}
+
+TEST_F(pictures, that_qemu_refuses_are_refused) {
+  ask();
+  dumps.back()(tl::unexpected(make_error(errc::invalid_argument, "no space left")));
+  all.work(now_ms);
+  EXPECT_THAT(news(), ElementsAre("!invalid_state"));
+}
+
+TEST(screen, moves_no_other_device_and_goes_with_the_memory) {
+  qemu_request r;
+  r.binary = "qemu";
+  r.accelerator = "tcg";
+  r.memory_bytes = 64 * limits::MiB;
+  r.disk_image = "/disk";
+  const auto without = qemu_argv(r).value();
+  auto seeing = r;
+  seeing.screen = true;
+  const auto with = qemu_argv(seeing).value();
+  ASSERT_GT(with.size(), without.size());
+  EXPECT_TRUE(std::equal(without.begin(), without.end(), with.begin()));
+  ASSERT_TRUE(take_shape(r, decode_shape(encode(shape_of(seeing))).value()));
+  EXPECT_TRUE(r.screen);
+}
+
+TEST(screen, shares_the_controller_of_other_usb_devices) {
+  std::vector<std::string> argv{"-device", usb_controller_device()};
+  add_screen(argv);
+  EXPECT_EQ(std::ranges::count(argv, usb_controller_device()), 1);
+}
+
+}  // namespace
+}  // namespace blixard::vm

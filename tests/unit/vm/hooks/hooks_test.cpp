@@ -1,0 +1,354 @@
+// Parts of a VM, each alone: what it makes of what all of them know, at which moments.
+#include <sys/socket.h>
+
+#include <filesystem>
+
+#include "messages/uuid.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/guard/shared/qmp.hpp"
+#include "runtime/vm/hooks/disks_hook.hpp"
+#include "runtime/vm/hooks/guest_hook.hpp"
+#include "runtime/vm/hooks/health_hook.hpp"
+#include "runtime/vm/hooks/resize_hook.hpp"
+#include "runtime/vm/hooks/suspension_hook.hpp"
+#include "runtime/vm/migration/migration_source_hook.hpp"
+#include "runtime/vm/vm_reports.hpp"
+#include "runtime/vm/vm_start.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using test::temp_dir;
+
+/// A supervisor that does nothing, and keeps what it was asked for.
+class quiet_environment final : public vm_environment {
+ public:
+  explicit quiet_environment(const std::string& data_dir) : store_(data_dir) {
+    how.data_dir = data_dir;
+    how.backends = {backend_kind::process};
+  }
+  void watch(std::uint64_t /*vm*/, fd_role /*role*/, int /*fd*/) override {}
+  void report(const pb::VmReport_One& report) override { reports.push_back(report); }
+  void wish(std::uint64_t /*vm*/, const copies::wish& w) override { wishes.push_back(w); }
+  void claim_disks(std::uint64_t /*vm*/, std::vector<std::string> disks) override {
+    claims.push_back(std::move(disks));
+  }
+  void make_disks(std::uint64_t /*vm*/, std::vector<disk_base> disks) override {
+    to_make = std::move(disks);
+  }
+  void later(std::uint64_t /*vm*/, std::function<void()> work) override { work(); }
+  void log(const char* /*level*/, const std::string& /*line*/) override {}
+  bool lease_is_valid() override { return true; }
+  const supervisor_options& options() const override { return how; }
+  vm_store& store() override { return store_; }
+  cluster_id cluster() const override { return cluster_id{1}; }
+  void count(happening /*h*/) override { ++counted; }
+
+  supervisor_options how;
+  std::vector<pb::VmReport_One> reports;
+  std::vector<copies::wish> wishes;
+  std::vector<std::vector<std::string>> claims;
+  std::vector<disk_base> to_make;
+  int counted = 0;
+
+ private:
+  vm_store store_;
+};
+
+/// A VM that runs as far as its lifecycle knows, and a guard that only listens.
+class parts : public ::testing::Test {
+ protected:
+  parts() {
+    std::filesystem::create_directory(vm_.directory);
+    vm_.now_ms = 1'000'000;
+    vm_.wanted = test::shell_vm(1, "x");
+    vm_.life.adopt({condition::running, 0, 0}, vm_.now_ms);
+    vm_.life.desire(desired_of(*vm_.wanted), vm_.now_ms);
+    const auto listener = listen_unix(vm_.directory, name_of::socket);
+    guard_.adopt();
+    heard_ = unique_fd{::accept(listener->get(), nullptr, nullptr)};
+  }
+  /// What the guard was told since the last call.
+  std::string told() {
+    std::string text(16'384, '\0');
+    const auto n = ::recv(heard_.get(), text.data(), text.size(), MSG_DONTWAIT);
+    text.resize(static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+    return text;
+  }
+  /// Its wish changes.
+  pb::Vm& change() {
+    auto next = std::make_shared<pb::Vm>(*vm_.wanted);
+    vm_.wanted = next;
+    return *next;
+  }
+
+  temp_dir dir_;
+  quiet_environment around_{dir_.path()};
+  vm_common vm_{around_, 1, dir_ / "vm"};
+  guard_line guard_{vm_};
+  qemu_line qemu_{vm_, guard_};
+  agent_line agent_{vm_, qemu_};
+  memory_snapshot memory_{vm_, guard_, qemu_, agent_};
+  vm_snapshots snapshots_{vm_, qemu_, agent_, memory_};
+  vm_suspension suspension_{vm_, guard_, [] { return false; }};
+  unique_fd heard_;
+};
+
+TEST_F(parts, a_part_hears_of_every_moment_once_it_is_made) {
+  struct counting final : vm_part {
+    using vm_part::vm_part;
+    void ended() override { ++ends; }
+    [[nodiscard]] std::optional<std::uint64_t> deadline() const override { return 7; }
+    int ends = 0;
+  } own{vm_};
+  heard_.reset();
+  guard_.on_event(fd_role::control);  // the lock is free: nothing lives
+  EXPECT_EQ(own.ends, 1);
+  EXPECT_EQ(soonest({std::nullopt, 9, own.deadline()}), 7U);
+  EXPECT_EQ(soonest({std::nullopt}), std::nullopt);
+}
+
+TEST_F(parts, reports_are_of_changes_and_one_beyond_the_budget_waits_for_its_time) {
+  vm_job job{vm_};
+  vm_reports reports{vm_, suspension_, job};
+  reports.settle();
+  reports.settle();
+  ASSERT_EQ(around_.reports.size(), 1U);
+  EXPECT_EQ(around_.reports[0].phase(), pb::PHASE_RUNNING);
+  bool paused = false;
+  const auto turn = [&] {
+    paused = !paused;
+    paused ? vm_.life.paused(vm_.now_ms) : vm_.life.resumed(vm_.now_ms);
+    reports.settle();
+  };
+  while (!reports.deadline()) turn();
+  EXPECT_EQ(around_.reports.size(), report_budget::at_once);
+  vm_.now_ms = *reports.deadline();
+  reports.settle();
+  EXPECT_EQ(around_.reports.size(), report_budget::at_once + 1);
+  EXPECT_EQ(around_.reports.back().phase(), paused ? pb::PHASE_PAUSED : pb::PHASE_RUNNING);
+  EXPECT_FALSE(reports.deadline());
+}
+
+TEST_F(parts, a_try_to_move_waits_for_other_work_but_not_for_ever) {
+  vm_departure departure{vm_, guard_, qemu_, [] { return true; }};
+  change().set_node(1);
+  change().set_move_to(2);
+  change().mutable_moving()->set_live(true);
+  const auto failure_after = [&](std::uint64_t ms) {
+    vm_.now_ms += ms;
+    departure.settle();
+    pb::VmReport_One report;
+    departure.describe(report);
+    return report.move().failed().code();
+  };
+  EXPECT_EQ(failure_after(0), pb::Why::NOTHING);
+  EXPECT_EQ(departure.deadline(), vm_.now_ms + vm_departure::busy_for_ms);
+  EXPECT_EQ(failure_after(vm_departure::busy_for_ms - 1), pb::Why::NOTHING);
+  EXPECT_EQ(failure_after(1), pb::Why::MEMORY_NOT_SENT);
+  EXPECT_EQ(told(), "");
+}
+
+/// A guest whose agent answers at once.
+class guest_parts : public parts {
+ protected:
+  guest_parts() { vm_.plan.backend = backend_kind::qemu; }
+  void pass(vm_part& part, std::uint64_t ms, std::uint64_t late_ms = 0) {
+    part.settle();
+    for (const auto until = vm_.now_ms + ms; part.deadline().value_or(until) < until;) {
+      vm_.now_ms = std::max(vm_.now_ms, *part.deadline()) + late_ms;
+      part.on_time();
+      part.settle();
+    }
+  }
+  static pb::Health verdict_of(const vm_part& part) {
+    pb::VmReport_One report;
+    part.describe(report);
+    return report.health();
+  }
+
+  agent_answer says_{R"({"pid":1,"exited":false})"};
+  int commands_ = 0;
+  const ask_agent ask_ = [this](const agent_question& q, const agent_handler& done) {
+    commands_ += q.command == "guest-exec" ? 1 : 0;
+    done(says_);
+  };
+};
+
+TEST_F(guest_parts, a_guest_is_not_blamed_while_it_or_its_node_stands_still) {
+  auto& check = *change().mutable_spec()->mutable_health();
+  check.set_kind(pb::HealthCheck::EXEC);
+  check.set_command("true");
+  vm_health health{vm_, ask_, agent_.channel()};
+  says_ = R"({"pid":1,"exited":true,"exitcode":0})";
+  pass(health, 1000);
+  ASSERT_EQ(verdict_of(health), pb::HEALTH_WELL);
+  says_ = R"({"pid":1,"exited":true,"exitcode":1})";
+  pass(health, 600'000, vm_health::late_ms + 1);
+  vm_.state.halted = true;
+  pass(health, 600'000);
+  vm_.state.halted = false;
+  vm_.life.paused(vm_.now_ms);
+  health.settle();
+  EXPECT_FALSE(health.deadline());
+  vm_.life.resumed(vm_.now_ms += 600'000);
+  pass(health, 25'000);
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL) << "two failures count";
+  pass(health, 25'000);
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_UNWELL);
+  EXPECT_EQ(vm_.life.now(), condition::stopping);
+}
+
+TEST_F(guest_parts, a_vm_that_is_found_well_gets_no_time_to_boot_and_another_run_does) {
+  auto& vm = change();
+  vm.mutable_spec()->mutable_health()->set_kind(pb::HealthCheck::AGENT);
+  vm.set_health(pb::HEALTH_WELL);
+  vm.set_pid(vm_.state.pid = 77);
+  vm_health health{vm_, ask_, agent_.channel()};
+  health.settle();
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_WELL);
+  health.ended();
+  vm_.state.pid = 78;
+  health.settle();
+  EXPECT_EQ(verdict_of(health), pb::HEALTH_STARTING);
+}
+
+TEST_F(guest_parts, no_command_is_started_twice_and_only_so_many_run) {
+  vm_job job{vm_};
+  guest_errands errands{vm_, ask_, job};
+  std::vector<errc> heard;
+  const auto start = [&](std::uint64_t id) {
+    pb::Query q;
+    q.mutable_guest_exec()->set_id(id);
+    q.mutable_guest_exec()->add_argv("true");
+    q.mutable_guest_exec()->set_timeout_ms(60'000);
+    errands.take({q, [&](const auto& a) { heard.push_back(a ? errc::ok : a.error().code); }});
+    pass(errands, 1);
+    return heard.back();
+  };
+  for (std::uint64_t id = 1; id <= guest_errands::commands_max; ++id) start(id);
+  EXPECT_EQ(start(1), errc::ok);
+  EXPECT_EQ(start(99), errc::overloaded);
+  says_ = R"({"exited":true,"exitcode":0})";
+  pass(errands, 2 * guest_errands::kept_ms);
+  EXPECT_FALSE(errands.deadline());
+  EXPECT_EQ(start(1), errc::internal) << "its result is not kept any more";
+  EXPECT_EQ(commands_, 16);
+  EXPECT_EQ(heard.size(), 19U) << "each has one answer";
+}
+
+TEST_F(parts, a_disk_that_leaves_is_let_go_of_by_the_guest_and_then_by_the_cluster) {
+  disk_changes disks{vm_, guard_, qemu_, snapshots_};
+  vm_.plan.backend = backend_kind::qemu;
+  vm_.plan.copied.folders = {vm_.folder_of_disk("a")};
+  vm_.state.plugs = true;
+  vm_.state.disks = {"a"};
+  vm_.state.ports = {"a", ""};
+  vm_.files.attached = {{.id = "a", .name = "data", .leaves = true}};
+  auto& leaving = *change().add_disks();
+  leaving.set_leaving(true);
+  disks.settle();
+  disks.settle();
+  EXPECT_EQ(told(), "unplug a\n") << "once";
+  vm_.now_ms = disks.deadline().value();
+  disks.settle();
+  EXPECT_EQ(told(), "unplug a\n") << "and again, when the guest had time enough";
+  vm_.state.disks.clear();
+  disks.settle();
+  EXPECT_EQ(told(), "close\n");
+  EXPECT_TRUE(around_.wishes.empty()) << "not before it stands still";
+  vm_.state.closed = true;
+  disks.settle();
+  ASSERT_EQ(around_.wishes.size(), 1U);
+  EXPECT_EQ(around_.wishes[0].what, copies::change::refit);
+}
+
+TEST_F(parts, a_disk_that_has_joined_is_claimed_and_its_lock_goes_to_the_guard) {
+  ASSERT_TRUE(around_.store().start());
+  around_.how.copied.node = 1;
+  disk_changes disks{vm_, guard_, qemu_, snapshots_};
+  vm_.plan.vm = 1;
+  vm_.plan.argv = {"qemu"};
+  vm_.plan.backend = backend_kind::qemu;
+  vm_.plan.copied.folders = {vm_.folder_of_disk("a")};
+  vm_.state.plugs = vm_.state.closed = true;
+  vm_.state.disks = {"a"};
+  vm_.files.disks = {"a", "b"};
+  disks.settle();
+  ASSERT_EQ(around_.claims, (std::vector<std::vector<std::string>>{{"b"}}));
+  disks.claimed({"c"}, {});
+  EXPECT_EQ(told(), "") << "that was another claim";
+  claimed_disks locks;
+  locks->push_back(take_lock(dir_ / "lock").value());
+  disks.claimed({"b"}, std::move(locks));
+  const auto words = told();
+  ASSERT_EQ(words.rfind("disks ", 0), 0U) << words;
+  const auto all = decode_disks(std::string_view{words}.substr(6, words.find('\n') - 6));
+  ASSERT_TRUE(all) << all.error().message;
+  ASSERT_EQ(all->disks.size(), 2U);
+  EXPECT_FALSE(all->disks[0].lock) << "its guard has it";
+  EXPECT_TRUE(all->disks[1].lock);
+  const auto kept = decode_plan(read_file(vm_.path(name_of::spec)).value_or(""));
+  ASSERT_TRUE(kept);
+  EXPECT_EQ(kept->copied.folders.size(), 2U) << "for who adopts this VM";
+}
+
+TEST_F(parts, a_process_has_its_new_limits_at_once_and_never_less_memory) {
+  live_size size{vm_, qemu_, agent_};
+  vm_.plan.argv = {"x"};
+  vm_.plan.vm = 1;
+  vm_.plan.vcpus = 1;
+  vm_.plan.memory_bytes = 64 * limits::MiB;
+  auto& wanted = change();
+  wanted.set_set_index(5);
+  wanted.mutable_spec()->set_vcpus(3);
+  wanted.mutable_spec()->set_memory_bytes(32 * limits::MiB);
+  size.settle();
+  const auto kept = decode_plan(read_file(vm_.path(name_of::spec)).value_or(""));
+  ASSERT_TRUE(kept);
+  EXPECT_EQ(kept->set_index, 5U);
+  EXPECT_EQ(kept->vcpus, 3U);
+  EXPECT_EQ(kept->memory_bytes, 64 * limits::MiB);
+  pb::VmReport_One report;
+  size.describe(report);
+  EXPECT_EQ(report.runs_as().memory_bytes(), 64 * limits::MiB) << "less comes with the next start";
+}
+
+TEST(memory_block, is_as_large_as_linux_makes_it_beside_much_memory) {
+  EXPECT_EQ(memory_block_of(4 * limits::GiB), 128 * limits::MiB);
+  EXPECT_EQ(memory_block_of(61 * limits::GiB), 128 * limits::MiB);
+  EXPECT_EQ(memory_block_of(62 * limits::GiB), 2 * limits::GiB);
+  EXPECT_EQ(memory_block_of(65 * limits::GiB), 1 * limits::GiB) << "it ends at 67 GiB";
+  EXPECT_EQ(memory_block_of(64 * limits::GiB + 256 * limits::MiB), 256 * limits::MiB);
+}
+
+TEST_F(parts, a_memory_is_used_only_with_disks_that_no_start_has_taken) {
+  vm_warm warm{vm_, guard_, qemu_, agent_};
+  change().mutable_warm()->set_planned_index(7);
+  vm_.files.disks = {"a"};
+  EXPECT_TRUE(warm.to_fetch().empty()) << "the cluster knows that it was written";
+  vm_.files.bases = {{.disk = "a"}};
+  EXPECT_EQ(warm.to_fetch().size(), 2U);
+  std::filesystem::create_directories(vm_.folder_of_disk("a"));
+  ASSERT_TRUE(write_file(vm_.folder_of_disk("a") + "/data", "", false));
+  EXPECT_TRUE(warm.to_fetch().empty());
+}
+
+TEST_F(parts, a_start_that_was_given_up_while_its_disks_are_made_does_not_go_on) {
+  live_devices devices{vm_, qemu_};
+  vm_warm warm{vm_, guard_, qemu_, agent_};
+  vm_start start{vm_, guard_, snapshots_, suspension_, devices, warm};
+  vm_.files.bases = {{.disk = "a"}};
+  start.begin();
+  ASSERT_EQ(around_.to_make.size(), 1U);
+  EXPECT_TRUE(start.is_under_way());
+  EXPECT_TRUE(start.cancel());
+  EXPECT_FALSE(start.cancel()) << "nothing is left to be given up";
+  start.disks_are({.ended = true});
+  EXPECT_FALSE(start.is_under_way());
+  EXPECT_EQ(around_.counted, 0) << "no guard was started";
+}
+
+}  // namespace
+}  // namespace blixard::vm

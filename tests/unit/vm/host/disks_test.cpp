@@ -1,0 +1,432 @@
+// What a node keeps on its disk: only a deletion removes it, and then all of it.
+#include "runtime/vm/host/disks.hpp"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <fstream>
+
+#include "messages/domain/removals.hpp"
+#include "messages/uuid.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/disks/io/stamp.hpp"
+#include "runtime/guard/shared/files.hpp"
+#include "runtime/guard/shared/record.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using namespace test;
+namespace fs = std::filesystem;
+
+constexpr cluster_id home{77};
+
+pb::Vm vm_with_disk(std::uint64_t id, const std::string& name) {
+  pb::Vm vm;
+  vm.set_id(id);
+  vm.set_created_index(id * 10);
+  vm.mutable_spec()->set_name(name);
+  vm.mutable_spec()->set_disk_bytes(limits::MiB);
+  return vm;
+}
+
+class vm_disks : public ::testing::Test {
+ protected:
+  void SetUp() override { begin(); }
+  void begin() {
+    store_.reset();
+    store_ = std::make_unique<vm_store>(dir_.path());
+    ASSERT_TRUE(store_->start());
+    store_->settled();
+  }
+  std::string open(const vm_files& files, std::uint64_t bytes = limits::MiB) {
+    const auto lock = store_->open_directory(files);
+    EXPECT_TRUE(lock) << lock.error().message;
+    auto path = store_->open_disk(files, bytes);
+    EXPECT_TRUE(path) << path.error().message;
+    return path.value_or("");
+  }
+  static void write(const std::string& path, const std::string& text) {
+    ASSERT_TRUE(write_file(path + ".new", text, false));
+    const auto command = "dd status=none conv=notrunc if=" + path + ".new of=" + path;
+    ASSERT_EQ(std::system(command.c_str()), 0);
+    fs::remove(path + ".new");
+  }
+  static std::string head(const std::string& path, std::size_t bytes) {
+    return read_file(path, bytes).value_or("nothing").substr(0, bytes);
+  }
+  /// So much of it is written, and it may hold more.
+  static void write_disk(const fs::path& folder, std::size_t mib, const char* name = "data") {
+    fs::create_directories(folder);
+    std::ofstream{folder / name, std::ios::in | std::ios::out | std::ios::app}
+        << std::string(mib * limits::MiB, 'x');
+  }
+  /// What an earlier release has left of a VM: its disk has one name, in vms/ID.
+  std::string old_disk(std::uint64_t id, const std::string& name, const std::string& text) {
+    const std::string directory = dir_ / ("vms/" + std::to_string(id));
+    fs::create_directories(directory);
+    launch_plan plan;
+    plan.vm = id;
+    plan.name = name;
+    plan.uuid = random_uuid();
+    plan.argv = {"qemu"};
+    EXPECT_TRUE(write_file(directory + "/spec.json", encode(plan), false));
+    EXPECT_TRUE(write_file(directory + "/disk.raw", text, false));
+    return directory + "/disk.raw";
+  }
+  std::vector<pb::KeptFiles> kept() { return store_->kept() ? store_->kept()->list : none_; }
+  bool removes(const std::vector<std::string>& ids) {
+    store_->remove_kept(ids);
+    return eventually([&] {
+      return store_->kept() && store_->kept()->removed == ids && fs::is_empty(dir_ / "trash");
+    });
+  }
+
+  temp_dir dir_;
+  std::unique_ptr<vm_store> store_;
+  const std::vector<pb::KeptFiles> none_{};
+};
+
+TEST_F(vm_disks, what_a_vm_has_written_is_never_made_anew) {
+  auto vm = vm_with_disk(1, "db");
+  vm.add_disks()->set_format("raw");
+  const auto lock = store_->open_directory(files_of(vm, home));
+  ASSERT_TRUE(lock) << "the console and the records may be new";
+  for (int i = 0; i < 2; ++i) {  // nor by the next try
+    const auto lost = store_->open_disk(files_of(vm, home), limits::MiB);
+    ASSERT_FALSE(lost);
+    EXPECT_EQ(lost.error().code, errc::not_found);
+  }
+  vm.set_id(2);
+  vm.set_backend(pb::BACKEND_PROCESS);  // it writes into its folder
+  for (int i = 0; i < 2; ++i) EXPECT_FALSE(store_->open_directory(files_of(vm, home)));
+  vm.mutable_disks(0)->clear_format();
+  EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
+  vm.mutable_disks(0)->set_format("raw");
+  EXPECT_TRUE(store_->open_directory(files_of(vm, home)));
+}
+
+TEST_F(vm_disks, a_disk_is_sparse_private_and_has_a_second_name_for_the_first_release) {
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto path = open(files, limits::GiB);
+  EXPECT_EQ(path, dir_ / ("disks/" + files.disks[0] + "/data"));
+  struct stat disk {};
+  ASSERT_EQ(::stat(path.c_str(), &disk), 0);
+  EXPECT_EQ(disk.st_size, static_cast<off_t>(limits::GiB));
+  EXPECT_LT(disk.st_blocks, 100);
+  EXPECT_EQ(disk.st_mode & 0777U, 0600U);
+  EXPECT_TRUE(fs::equivalent(path, dir_ / "vms/5/disk.raw"));
+  // What that release does when the VM leaves the node.
+  write(path, "rows");
+  fs::remove_all(dir_ / "vms/5");
+  EXPECT_EQ(open(files), path);
+  EXPECT_EQ(head(path, 4), "rows");
+  EXPECT_EQ(fs::file_size(path), limits::GiB) << "never smaller than it was";
+}
+
+TEST_F(vm_disks, a_disk_of_the_first_release_is_taken_over_with_what_is_in_it) {
+  const auto old = old_disk(5, "db", "rows of a database");
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto path = open(files);
+  EXPECT_EQ(head(path, 18), "rows of a database");
+  EXPECT_TRUE(fs::equivalent(path, old));
+  EXPECT_EQ(fs::file_size(path), limits::MiB);
+}
+
+TEST_F(vm_disks, what_was_written_under_the_first_release_meanwhile_counts_and_the_rest_is_kept) {
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  store_->hold(files.vm, &files);
+  write(open(files), "before");
+  fs::remove_all(dir_ / "vms/5");
+  old_disk(5, "db", "after");
+  const auto path = open(files);
+  EXPECT_EQ(head(path, 5), "after");
+  ASSERT_TRUE(eventually([&] { return kept().size() == 1; }));
+  EXPECT_TRUE(kept()[0].disk());
+  EXPECT_EQ(head(dir_ / ("disks/" + uuid_text(kept()[0].id()) + "/data"), 6), "before");
+}
+
+TEST_F(vm_disks, an_empty_disk_never_takes_the_place_of_a_written_one) {
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  write(open(files), "before");
+  fs::remove_all(dir_ / "vms/5");
+  fs::resize_file(old_disk(5, "db", ""), limits::MiB);
+  EXPECT_EQ(head(open(files), 6), "before");
+}
+
+TEST_F(vm_disks, one_that_was_given_up_is_never_taken_for_the_new_one_on_the_same_node) {
+  auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto old = open(files);
+  write(old, "rows");
+  files.disks = {files.own_disk = random_uuid()};
+  const auto now = open(files);
+  EXPECT_NE(head(now, 4), "rows");
+  EXPECT_FALSE(fs::equivalent(now, old));
+  EXPECT_EQ(head(old, 4), "rows");
+  EXPECT_TRUE(fs::equivalent(now, dir_ / "vms/5/disk.raw"));
+}
+
+TEST_F(vm_disks, one_that_somebody_has_put_back_counts_and_what_it_replaced_is_kept) {
+  auto vm = vm_with_disk(5, "db");
+  vm.add_disks()->set_format("raw");
+  auto files = files_of(vm, home);
+  files.written = vm_files::place::none;
+  store_->hold(files.vm, &files);
+  const auto path = open(files);
+  write(path, "wrong");
+  ASSERT_TRUE(write_file(path + ".backup", "right", false));
+  fs::rename(path + ".backup", path);
+  files.written = vm_files::place::disk;
+  EXPECT_EQ(head(open(files), 5), "right");
+  ASSERT_TRUE(eventually([&] { return kept().size() == 1; }));
+  EXPECT_EQ(head(dir_ / ("disks/" + uuid_text(kept()[0].id()) + "/data"), 5), "wrong");
+}
+
+TEST_F(vm_disks, a_name_that_was_lost_is_made_again_from_the_other_one) {
+  auto files = files_of(vm_with_disk(5, "db"), home);
+  const auto path = open(files);
+  write(path, "rows");
+  fs::remove_all(fs::path{path}.parent_path());
+  files.written = vm_files::place::disk;
+  EXPECT_EQ(head(open(files), 4), "rows");
+}
+
+TEST_F(vm_disks, what_the_first_release_left_has_the_vms_ids_before_its_next_start) {
+  old_disk(5, "db", "rows");
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  ASSERT_TRUE(store_->adopt(files));
+  // It was deleted while its node was away.
+  EXPECT_TRUE(removes({uuid_of(files.uuid)}));
+  EXPECT_TRUE(removes({uuid_of(files.disks[0])}));
+  EXPECT_TRUE(fs::is_empty(dir_ / "vms"));
+  EXPECT_TRUE(fs::is_empty(dir_ / "disks"));
+}
+
+TEST_F(vm_disks, are_said_to_be_removed_only_when_somebody_has_looked_for_them) {
+  for (std::uint64_t id = 1; id <= 8; ++id) {  // each meets the store while it looks
+    begin();
+    old_disk(id, "db", "rows");
+    const auto files = files_of(vm_with_disk(id, "db"), home);
+    ASSERT_TRUE(store_->adopt(files));
+    ASSERT_TRUE(removes({uuid_of(files.uuid)}));
+    ASSERT_TRUE(fs::is_empty(dir_ / "vms")) << "VM " << id;
+  }
+}
+
+TEST_F(vm_disks, ids_stay_the_same_for_life_and_differ_between_vms) {
+  const auto old = files_of(vm_with_disk(5, "db"), home);
+  EXPECT_EQ(old.uuid, files_of(vm_with_disk(5, "db"), home).uuid);
+  EXPECT_NE(old.uuid, old.disks[0]);
+  EXPECT_NE(old.uuid, files_of(vm_with_disk(6, "db"), home).uuid);
+  EXPECT_NE(old.uuid, files_of(vm_with_disk(5, "db"), cluster_id{78}).uuid);
+  auto again = vm_with_disk(5, "db");
+  again.set_created_index(51);
+  EXPECT_NE(old.disks[0], files_of(again, home).disks[0]) << "a cluster that counts again";
+  EXPECT_EQ(uuid_text(uuid_of(old.uuid)), old.uuid);
+
+  auto vm = vm_with_disk(5, "db");
+  vm.set_uuid(std::string(16, '\x01'));
+  vm.add_disks()->set_image("/images/debian.raw");
+  vm.add_disks()->set_id(std::string(16, '\xAB'));
+  const auto files = files_of(vm, home);
+  EXPECT_EQ(files.uuid, "01010101-0101-0101-0101-010101010101");
+  EXPECT_EQ(files.disks, std::vector<std::string>{"abababab-abab-abab-abab-abababababab"});
+}
+
+TEST_F(vm_disks, what_belongs_to_no_vm_of_this_node_is_listed_and_removed_when_asked_for) {
+  const auto db = files_of(vm_with_disk(5, "db"), home);
+  const auto web = files_of(vm_with_disk(6, "web"), home);
+  store_->hold(db.vm, &db);
+  store_->hold(web.vm, &web);
+  write(open(db), std::string(100'000, 'x'));
+  open(web);
+  ASSERT_TRUE(eventually([&] { return store_->kept() != nullptr; }));
+  EXPECT_TRUE(kept().empty()) << "both are here";
+  store_->let_go(db.vm);
+  ASSERT_TRUE(eventually([&] { return kept().size() == 2; }));
+  EXPECT_TRUE(kept()[0].disk());
+  EXPECT_EQ(uuid_text(kept()[0].id()), db.disks[0]);
+  EXPECT_EQ(kept()[0].vm(), "db");
+  EXPECT_GE(kept()[0].bytes(), 100'000U);
+  EXPECT_EQ(uuid_text(kept()[1].id()), db.uuid);
+  EXPECT_LT(kept()[1].bytes(), 100'000U) << "the disk counts once";
+
+  EXPECT_TRUE(removes({uuid_of(db.disks[0])}));
+  EXPECT_FALSE(fs::exists(dir_ / "vms/5/disk.raw")) << "its space would not be free";
+  EXPECT_TRUE(fs::exists(dir_ / "vms/5"));
+  EXPECT_TRUE(removes({uuid_of(db.uuid)}));
+  EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
+  // Not what a VM has here, whoever asks.
+  store_->remove_kept({uuid_of(web.disks[0]), uuid_of(db.uuid)});
+  ASSERT_TRUE(eventually([&] {
+    return store_->kept()->removed == std::vector<std::string>{uuid_of(db.uuid)} && kept().empty();
+  }));
+  EXPECT_TRUE(fs::exists(dir_ / ("disks/" + web.disks[0] + "/data")));
+}
+
+TEST_F(vm_disks, a_copy_that_was_given_back_meanwhile_is_not_the_one_that_is_to_go) {
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  open(files);
+  store_->let_go(vm_id{5});
+  const auto folder = dir_ / ("disks/" + files.disks[0]);
+  ASSERT_TRUE(disks::write_stamp(folder, {8, copies::stamp::word::whole}));
+  const auto id = uuid_of(files.disks[0]);
+  const auto work = uuid_of(files.uuid);
+  // "No copy here" was decided at 7; what is here is of a decision that this node has yet to apply.
+  store_->remove_kept({removal_of_copy(id, 7), work});
+  ASSERT_TRUE(eventually(
+      [&] { return store_->kept() && store_->kept()->removed == std::vector<std::string>{work}; }));
+  EXPECT_TRUE(fs::exists(folder + "/data"));
+  EXPECT_TRUE(removes({removal_of_copy(id, 8)}));
+  EXPECT_FALSE(fs::exists(folder));
+}
+
+TEST_F(vm_disks, a_deleted_vm_leaves_nothing_and_what_another_one_left_stays) {
+  old_disk(5, "older", "rows");
+  const auto files = files_of(vm_with_disk(5, "db"), home);
+  ASSERT_TRUE(store_->remove(files)) << "it never was here";
+  EXPECT_TRUE(fs::exists(dir_ / "vms/5/disk.raw"));
+  open(files);
+  ASSERT_TRUE(store_->remove(files));
+  EXPECT_FALSE(fs::exists(dir_ / "vms/5"));
+  EXPECT_TRUE(eventually([&] { return fs::is_empty(dir_ / "trash"); }));
+  EXPECT_TRUE(fs::is_empty(dir_ / "disks"));
+  ASSERT_TRUE(eventually([&] { return kept().size() == 1; }));
+  EXPECT_EQ(kept()[0].vm(), "older");
+  EXPECT_TRUE(kept()[0].disk()) << "the first release kept disks in there";
+}
+
+TEST_F(vm_disks, a_deleted_vm_leaves_what_it_is_to_leave_and_nothing_that_it_gave_up) {
+  auto vm = vm_with_disk(5, "db");
+  vm.add_disks()->set_id(std::string(uuid_bytes, 'd'));
+  const auto before = files_of(vm, home);
+  open(before);
+  vm.mutable_disks(0)->set_id(std::string(uuid_bytes, 'e'));  // it was started with an empty one
+  vm.add_given_up_files(std::string(uuid_bytes, 'd'));
+  vm.set_keep_disks(true);
+  const auto files = files_of(vm, home);
+  open(files);
+  ASSERT_TRUE(store_->remove(files));
+  EXPECT_TRUE(eventually([&] { return !fs::exists(dir_ / ("disks/" + before.own_disk)); }));
+  EXPECT_TRUE(fs::exists(dir_ / ("disks/" + files.own_disk + "/data")));
+}
+
+TEST_F(vm_disks, one_of_the_first_release_that_was_detached_stays_when_its_vm_is_deleted) {
+  auto vm = vm_with_disk(5, "db");
+  const auto path = open(files_of(vm, home));
+  vm.mutable_spec()->clear_disk_bytes();  // its id is still the one that is made of this VM's
+  const auto files = files_of(vm, home);
+  EXPECT_TRUE(files.disks.empty());
+  ASSERT_TRUE(store_->remove(files));
+  EXPECT_TRUE(fs::exists(path));
+}
+
+TEST_F(vm_disks, one_that_is_attached_goes_from_vm_to_vm) {
+  auto db = vm_with_disk(5, "db");
+  auto& disk = *db.add_disks();
+  disk.set_id(std::string(uuid_bytes, 'd'));
+  disk.set_name("data");
+  disk.set_bytes(limits::MiB);
+  const auto files = files_of(db, home);
+  ASSERT_EQ(files.attached.size(), 1U);
+  ASSERT_TRUE(store_->open_directory(files));
+  const auto opened = store_->open_attached(files);
+  ASSERT_TRUE(opened) << opened.error().message;
+  EXPECT_EQ(opened->at(0).name, "data");
+  const auto path = opened->at(0).path;
+  EXPECT_EQ(fs::file_size(path), limits::MiB);
+  write(path, "rows");
+  store_->hold(files.vm, &files);
+
+  auto web = vm_with_disk(6, "web");
+  disk.set_format("raw");
+  disk.set_bytes(2 * limits::MiB);
+  *web.add_disks() = disk;
+  const auto next = files_of(web, home);
+  store_->hold(next.vm, &next);  // before it opens anything
+  db.clear_disks();
+  const auto left = files_of(db, home);
+  ASSERT_TRUE(store_->remove(left)) << "the VM that had it";
+  store_->let_go(left.vm);
+  ASSERT_TRUE(store_->open_directory(next));
+  ASSERT_TRUE(store_->open_attached(next));
+  EXPECT_EQ(head(path, 4), "rows");
+  EXPECT_EQ(fs::file_size(path), 2 * limits::MiB);
+  fs::remove_all(fs::path{path}.parent_path());
+  const auto lost = store_->open_attached(next);
+  ASSERT_FALSE(lost) << "what was written is never made anew";
+  EXPECT_EQ(lost.error().code, errc::not_found);
+}
+
+TEST_F(vm_disks, what_was_being_removed_when_the_node_died_is_removed_after_the_next_start) {
+  store_.reset();
+  fs::create_directories(dir_ / "trash/half/work/deep");
+  ASSERT_TRUE(write_file(dir_ / "trash/half/data", "half of it", false));
+  begin();
+  EXPECT_TRUE(eventually([&] { return fs::is_empty(dir_ / "trash"); }));
+}
+
+TEST_F(vm_disks, a_list_has_its_bound_and_a_removal_has_none) {
+  std::vector<std::string> ids;
+  for (std::uint64_t id = 1; id <= limits::kept_files_max + 5; ++id) {
+    const auto files = files_of(vm_with_disk(id, "vm"), home);
+    const std::string directory = dir_ / ("vms/" + std::to_string(id));
+    const vm_record record{.vm = id, .name = files.name, .uuid = files.uuid};
+    fs::create_directories(directory);
+    ASSERT_TRUE(write_file(directory + "/vm.json", encode(record), false));
+    ids.push_back(uuid_of(files.uuid));
+  }
+  begin();
+  EXPECT_TRUE(eventually([&] { return kept().size() == limits::kept_files_max; }));
+  EXPECT_TRUE(removes(ids));
+  EXPECT_TRUE(fs::is_empty(dir_ / "vms"));
+}
+
+TEST_F(vm_disks, a_copy_of_the_disk_of_a_vm_elsewhere_is_not_set_aside) {
+  const auto copy = files_of(vm_with_disk(5, "db"), home).own_disk;
+  const auto other = files_of(vm_with_disk(6, "old"), home).own_disk;
+  for (const auto& disk : {copy, other}) write_disk(dir_ / ("disks/" + disk), 0);
+  store_->copies_are(vm_id{5}, {copy});
+  EXPECT_TRUE(eventually([&] { return kept().size() == 1 && kept()[0].id() == uuid_of(other); }));
+  store_->copies_are(vm_id{5}, {});
+  EXPECT_TRUE(eventually([&] { return kept().size() == 2; })) << "nobody has it there any more";
+}
+
+// ---------------------------------------------------------------- what a node is charged for
+
+TEST_F(vm_disks, count_as_what_they_hold_wherever_their_vm_is_and_not_once_set_aside) {
+  const auto mib = [&] { return charged_disk_bytes(dir_.path()) / limits::MiB; };
+  EXPECT_EQ(mib(), 0U);
+  const auto here = files_of(vm_with_disk(5, "db"), home);
+  const auto copy = files_of(vm_with_disk(6, "web"), home).own_disk;
+  const auto old = files_of(vm_with_disk(7, "old"), home).own_disk;
+  open(here, limits::GiB);
+  store_->hold(here.vm, &here);
+  store_->copies_are(vm_id{6}, {copy});
+  write_disk(dir_ / ("disks/" + here.own_disk), 2);
+  EXPECT_EQ(mib(), 2U) << "one file, by two names";
+  write_disk(dir_ / ("disks/" + copy), 4);
+  EXPECT_TRUE(eventually([&] { return mib() == 6U; }));
+  write_disk(dir_ / "vms/8", 8, "disk.raw");  // of the first release, which knows no other place
+  EXPECT_TRUE(eventually([&] { return mib() == 14U; }));
+  write_disk(dir_ / ("disks/" + old), 16);
+  store_->settled();
+  EXPECT_TRUE(eventually([&] { return mib() == 14U; })) << "nobody may use what is set aside";
+  store_.reset();
+  EXPECT_EQ(mib(), 14U) << "as the next start finds it";
+}
+
+TEST_F(vm_disks, nothing_is_listed_before_it_is_known_which_vms_are_here) {
+  open(files_of(vm_with_disk(5, "db"), home));
+  store_ = std::make_unique<vm_store>(dir_.path());
+  ASSERT_TRUE(store_->start());
+  store_->let_go(vm_id{7});
+  EXPECT_EQ(store_->kept(), nullptr);
+  store_->settled();
+  EXPECT_TRUE(eventually([&] { return store_->kept() && store_->kept()->list.size() == 2; }));
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,72 @@
+// Claims about what a node offers.
+#include "runtime/vm/host/host.hpp"
+
+#include "messages/limits.hpp"
+#include "tests/unit/guard/fake_host.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using test::made_up_host;
+
+constexpr std::uint64_t GiB = 1U << 30U;
+
+TEST(clock, of_a_virtual_machine_is_told) {
+  const made_up_host h;
+  EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
+  const std::string file = "/sys/devices/system/clocksource/clocksource0/available_clocksource";
+  h.write(file, "tsc hpet acpi_pm \n");
+  EXPECT_EQ(clock_that_may_stop(h.root.path()), "");
+  h.write(file, "tsc kvm-clock acpi_pm \n");
+  EXPECT_EQ(clock_that_may_stop(h.root.path()), "kvm-clock");
+}
+
+TEST(address_bits, are_those_of_the_first_processor) {
+  EXPECT_EQ(
+      address_bits_in("model name\t: x\naddress sizes\t: 39 bits physical, 48 bits virtual\n"),
+      39U);
+  EXPECT_EQ(address_bits_in("flags\t: fpu\n"), 36U) << "it does not say";
+}
+
+TEST(disk_capacity, is_the_same_however_full_the_disks_of_vms_are) {
+  constexpr auto gib = limits::GiB;
+  EXPECT_EQ(disk_capacity(10 * gib, 0), 10 * gib);
+  EXPECT_EQ(disk_capacity(4 * gib, 6 * gib), 10 * gib);
+}
+
+TEST(disk_capacity, is_whole_gibibytes_where_there_is_one) {
+  constexpr auto gib = limits::GiB;
+  EXPECT_EQ(disk_capacity(10 * gib + 123, 0), 10 * gib);
+  EXPECT_EQ(disk_capacity(11 * gib - 1, 0), 10 * gib);
+  EXPECT_EQ(disk_capacity(64 * limits::MiB + 1, 2), 64 * limits::MiB + 3);
+  EXPECT_EQ(disk_capacity(0, 0), 0U);
+}
+
+TEST(offer, holds_memory_back_and_gives_processors_out_several_times) {
+  const auto c = offered({2, 10 * GiB, 100 * GiB}, {}, "");
+  EXPECT_EQ(c.vcpus, 8U);
+  EXPECT_EQ(c.memory_bytes, 9 * GiB);
+  EXPECT_EQ(c.disk_bytes, 100 * GiB);
+}
+
+TEST(offer, takes_amounts_as_they_are_given) {
+  const capacity given{3, 7 * GiB, 50 * GiB};
+  const auto c = offered(given, given, "");
+  EXPECT_EQ(c.vcpus, 3U);
+  EXPECT_EQ(c.memory_bytes, 7 * GiB);
+  EXPECT_EQ(c.disk_bytes, 50 * GiB);
+}
+
+TEST(offer, by_a_preset_is_of_what_the_host_has_or_was_said_to_have) {
+  const capacity host{4, 100 * GiB, 1000 * GiB};
+  const auto amounts = [&](const char* preset) {
+    const auto c = offered(host, {4, 0, 0}, preset);
+    return std::array<std::uint64_t, 3>{c.vcpus, c.memory_bytes / GiB, c.disk_bytes / GiB};
+  };
+  EXPECT_EQ(amounts("conservative"), (std::array<std::uint64_t, 3>{4, 90, 900}));
+  EXPECT_EQ(amounts("moderate"), (std::array<std::uint64_t, 3>{8, 102, 935}));
+  EXPECT_EQ(amounts("aggressive"), (std::array<std::uint64_t, 3>{16, 142, 1235}));
+}
+
+}  // namespace
+}  // namespace blixard::vm

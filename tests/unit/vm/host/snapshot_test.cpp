@@ -1,0 +1,233 @@
+// Claims about snapshots of running guests, against a QEMU and an agent that are played here.
+#include <gtest/gtest.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "runtime/guard/shared/record.hpp"
+#include "runtime/vm/host/snapshot.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using nlohmann::json;
+
+/// Answers at once, and writes down what happened in which order.
+struct played_qemu {
+  std::vector<std::string> happened;
+  std::vector<std::string> drives{"scratch", "attached2"};
+  std::string refuses;       // this command
+  std::string nodes = "[]";  // that there are
+  int removed = 0;
+  bool has_agent = false;
+  bool paused = false;
+  bool copied = true;
+
+  void execute(const std::string& command, const std::string& arguments,
+               const qmp_client::answer_handler& done) {
+    if (command == refuses)
+      return done(tl::unexpected(make_error(errc::invalid_argument, command + " is refused")));
+    done(answer(command, json::parse(arguments, nullptr, false)));
+  }
+  std::string answer(const std::string& command, const json& a) {
+    if (command == "query-named-block-nodes") return nodes;
+    if (command == "query-chardev")
+      return json::array({{{"label", "agent"}, {"frontend-open", has_agent}}}).dump();
+    if (command == "query-status") return json{{"status", paused ? "paused" : "running"}}.dump();
+    if (command == "query-jobs") {
+      json all = json::array();
+      for (std::size_t i = 0; i < drives.size(); ++i)
+        all.push_back({{"id", "snapshot-copy-" + std::to_string(i)},
+                       {"status", copied ? "concluded" : "running"}});
+      return all.dump();
+    }
+    if (command == "blockdev-del") ++removed;
+    if (command == "qom-get") return json(drive_of(a)).dump();
+    if (command == "qom-set") {
+      drive_of(a) = a["value"];
+      happened.push_back("connected to " + drive_of(a));
+    }
+    return "{}";
+  }
+  std::string& drive_of(const json& a) { return drives.at(a["path"] == "/disk/1" ? 1 : 0); }
+};
+
+/// A guest's agent that does as it is told, or only says that it is there.
+struct played_agent {
+  unique_fd listener;
+  unique_fd client;
+  std::vector<std::string>& happened;
+  bool answers = true;
+
+  played_agent(const std::string& directory, std::vector<std::string>& log)
+      : listener(std::move(*listen_unix(directory, name_of::agent))), happened(log) {}
+  void work() {
+    if (!client) client = unique_fd{::accept4(listener.get(), nullptr, nullptr, SOCK_NONBLOCK)};
+    std::array<char, 4096> block{};
+    const auto n = ::recv(client.get(), block.data(), block.size(), MSG_DONTWAIT);
+    if (n == 0) client.reset();
+    if (n <= 0) return;
+    std::string_view text{block.data(), static_cast<std::size_t>(n)};
+    if (text.starts_with('\xff')) text.remove_prefix(1);
+    for (std::size_t at = 0, end = 0; (end = text.find('\n', at)) != text.npos; at = end + 1) {
+      const auto asked = json::parse(text.substr(at, end - at));
+      json said{{"return", 2}};
+      if (asked["execute"] == "guest-sync")
+        said["return"] = asked["arguments"]["id"];
+      else
+        happened.push_back(asked["execute"]);
+      const auto line = said.dump() + "\n";
+      if (answers || asked["execute"] == "guest-sync")
+        ::send(client.get(), line.data(), line.size(), MSG_NOSIGNAL);
+    }
+  }
+};
+
+struct snapshots : ::testing::Test {
+  test::temp_dir dir;
+  played_qemu qemu;
+  std::uint64_t now_ms = 1000;
+  std::optional<tl::expected<snapshot_facts, error>> result;
+  bool goes_on = true;
+  guest_agent channel{dir.path(), [](int) {}};
+
+  std::unique_ptr<disk_snapshot> make(std::size_t disks) {
+    qemu.drives.resize(disks);
+    std::vector<disk_snapshot::place> places;
+    for (std::size_t i = 0; i < disks; ++i)
+      places.push_back({qemu.drives[i], "/disk/" + std::to_string(i)});
+    return std::make_unique<disk_snapshot>(
+        std::move(places),
+        disk_snapshot::guest{
+            [this](const char* command, const std::string& a,
+                   const qmp_client::answer_handler& done) { qemu.execute(command, a, done); },
+            [this](bool still) {
+              qemu.paused = still;
+              qemu.happened.emplace_back(still ? "stop" : "cont");
+            },
+            [this] { return now_ms; }, &channel});
+  }
+  void start(disk_snapshot& s) {
+    snapshot_facts facts{.vm = 1, .disks = {}, .frozen = false, .still = nullptr};
+    for (std::size_t i = 0; i < qemu.drives.size(); ++i) facts.disks.push_back({"", 4096, ""});
+    s.start({.tenant = "default",
+             .vm = "web",
+             .target = dir / "target",
+             .saved = dir / "saved",
+             .progress = [this](std::uint64_t, std::uint64_t) { return goes_on; },
+             .done = [this](auto r) { result = std::move(r); }},
+            std::move(facts));
+  }
+  /// Until it has ended, or for a minute of its time.
+  void run(disk_snapshot& s, played_agent* agent = nullptr) {
+    for (const auto until = now_ms + 60'000; s.deadline() && now_ms < until; now_ms += 5) {
+      s.tick(now_ms);
+      channel.work(now_ms);
+      if (agent != nullptr) agent->work();
+    }
+  }
+};
+
+using words = std::vector<std::string>;
+
+TEST_F(snapshots, of_one_disk_do_not_stop_the_guest) {
+  const auto s = make(1);
+  start(*s);
+  run(*s);
+  ASSERT_TRUE(result && *result);
+  EXPECT_EQ(qemu.happened, (words{"connected to snapshot-filter-0", "connected to scratch"}));
+  EXPECT_EQ((*result)->disks[0].file, dir / "target-0");
+  EXPECT_FALSE(std::filesystem::exists(dir / "saved-0"));
+}
+
+TEST_F(snapshots, of_several_disks_are_of_one_moment) {
+  const auto s = make(2);
+  start(*s);
+  run(*s);
+  ASSERT_TRUE(result && *result);
+  EXPECT_EQ(qemu.happened,
+            (words{"stop", "connected to snapshot-filter-0", "connected to snapshot-filter-1",
+                   "cont", "connected to scratch", "connected to attached2"}));
+}
+
+TEST_F(snapshots, are_taken_while_the_agent_holds_the_file_systems_still) {
+  qemu.has_agent = true;
+  played_agent agent{dir.path(), qemu.happened};
+  const auto s = make(1);
+  start(*s);
+  run(*s, &agent);
+  ASSERT_TRUE(result && *result);
+  EXPECT_TRUE((*result)->frozen);
+  // It hears of the thaw when it comes to that.
+  EXPECT_EQ(std::erase(qemu.happened, "connected to scratch"), 1U);
+  EXPECT_EQ(qemu.happened, (words{"guest-fsfreeze-freeze", "connected to snapshot-filter-0",
+                                  "guest-fsfreeze-thaw"}));
+}
+
+TEST_F(snapshots, do_not_wait_for_an_agent_that_says_nothing_and_thaw_it_all_the_same) {
+  qemu.has_agent = true;
+  played_agent agent{dir.path(), qemu.happened};
+  agent.answers = false;
+  const auto s = make(1);
+  start(*s);
+  while (!result && now_ms < 60'000) {
+    s->tick(now_ms += 5);
+    channel.work(now_ms);
+    agent.work();
+  }
+  ASSERT_TRUE(result && *result);
+  EXPECT_FALSE((*result)->frozen);
+  EXPECT_LT(now_ms, 1000 + agent_question{}.within_ms + 1000);
+  EXPECT_TRUE(s->deadline()) << "it is still to be thawed";
+  agent.answers = true;
+  run(*s, &agent);
+  EXPECT_FALSE(s->deadline());
+  EXPECT_EQ(qemu.happened.back(), "guest-fsfreeze-thaw");
+}
+
+TEST_F(snapshots, leave_nothing_behind_where_a_step_is_refused) {
+  qemu.refuses = "blockdev-backup";
+  const auto s = make(2);
+  start(*s);
+  run(*s);
+  ASSERT_TRUE(result && !*result);
+  EXPECT_EQ(qemu.drives, (words{"scratch", "attached2"}));
+  EXPECT_FALSE(qemu.paused);
+  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+}
+
+TEST_F(snapshots, are_given_up_where_there_is_no_space) {
+  qemu.copied = false;
+  const auto s = make(1);
+  start(*s);
+  goes_on = false;
+  run(*s);
+  ASSERT_TRUE(result && !*result);
+  EXPECT_EQ(qemu.drives[0], "scratch");
+  EXPECT_TRUE(std::filesystem::is_empty(dir.path()));
+}
+
+TEST_F(snapshots, that_an_earlier_node_has_left_are_taken_out) {
+  const auto nothing = make(1);
+  nothing->clear();
+  EXPECT_FALSE(nothing->deadline());
+  EXPECT_EQ(qemu.happened, words{}) << "there was none";
+  qemu.nodes = R"([{"node-name":"snapshot-filter-0"}])";
+  const auto s = make(1);
+  qemu.drives[0] = "snapshot-filter-0";
+  s->clear();
+  run(*s);
+  EXPECT_EQ(qemu.drives[0], "scratch");
+  qemu.nodes = R"([{"node-name":"snapshot-saved-0"}])";  // it had only begun
+  qemu.removed = 0;
+  s->clear();
+  EXPECT_GT(qemu.removed, 0);
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,195 @@
+// The machine that a memory goes on in, who may send one, and its way between two nodes.
+#include <gmock/gmock.h>
+#include <sys/socket.h>
+
+#include <future>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/vm/migration/memory_channel.hpp"
+#include "runtime/vm/migration/migration_request.hpp"
+#include "runtime/vm/migration/migration_source_hook.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+#include "tests/unit/disks/remote_node.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using ::testing::Contains;
+using ::testing::HasSubstr;
+using ::testing::IsSupersetOf;
+
+qemu_request machine_here() {
+  qemu_request r;
+  r.binary = "qemu-system-x86_64";
+  r.accelerator = "tcg";
+  r.uuid = "00000000-0000-4000-8000-000000000001";
+  r.memory_bytes = 256 * limits::MiB;
+  r.kernel = "/here/vmlinuz";
+  r.links = {{"02:bb:0a:4d:00:02", 1450}};
+  r.disks = {{"/here/own/data", {}, {}}, {"/here/aa/data", "data", "aa"}};
+  r.free_ports = 4;
+  return r;
+}
+
+machine_shape machine_there() {
+  auto shape = shape_of(machine_here());
+  shape.machine = "pc-q35-7.1";
+  shape.cpu = "Nehalem,enforce";
+  shape.vcpus_max = 4;
+  shape.memory_max_bytes = limits::GiB;
+  shape.more_processors = {{.number = 1, .socket = 0, .core = 1, .thread = 0}};
+  shape.more_memory = {{.number = 256, .slot = 0, .address = 1ULL << 32U, .bytes = 1U << 27U}};
+  shape.disk_ports = {"", "", "aa"};
+  return shape;
+}
+
+TEST(machine_shape, the_machine_is_as_it_was_started_and_plugged_with_the_files_of_this_node) {
+  auto r = machine_here();
+  ASSERT_TRUE(take_shape(r, decode_shape(encode(machine_there())).value()));
+  const auto argv = qemu_argv(r).value();
+  EXPECT_THAT(argv, IsSupersetOf({"pc-q35-7.1", "Nehalem,enforce", "1,maxcpus=4", "-S", "-incoming",
+                                  "size=256M,slots=16,maxmem=1024M", "/here/vmlinuz",
+                                  "Nehalem-x86_64-cpu,id=cpu1,socket-id=0,core-id=1,thread-id=0",
+                                  "memory-backend-ram,id=memory256,size=134217728",
+                                  "pc-dimm,id=dimm256,memdev=memory256,slot=0,addr=4294967296",
+                                  "virtio-blk-pci,drive=daa,id=disk-daa,bus=port2,serial=data"}));
+  EXPECT_THAT(argv, Contains(HasSubstr("pcie-root-port")).Times(3));
+}
+
+TEST(machine_shape, what_qemu_would_not_notice_is_refused) {
+  const auto refusal = [](const std::function<void(qemu_request&)>& change) {
+    auto r = machine_here();
+    change(r);
+    const auto taken = take_shape(r, machine_there());
+    return taken ? std::string{} : taken.error().message;
+  };
+  EXPECT_THAT(refusal([](auto& r) { r.uuid.back() = '2'; }), HasSubstr("UUID"));
+  EXPECT_THAT(refusal([](auto& r) { r.accelerator = "kvm"; }), HasSubstr("this node uses KVM"));
+  EXPECT_THAT(refusal([](auto& r) { r.links[0].mtu = 1420; }), HasSubstr("with MTU 1420"));
+  EXPECT_THAT(refusal([](auto& r) { r.links[0].address.back() = '3'; }), HasSubstr(":00:03"));
+  EXPECT_THAT(refusal([](auto& r) { r.seed = "/here/seed.iso"; }), HasSubstr("another way"));
+  EXPECT_THAT(refusal([](auto& r) { r.disks.pop_back(); }), HasSubstr("disks"));
+}
+
+TEST(machine_shape, processors_are_compared_by_their_features_not_by_their_names) {
+  const auto with = [](const std::string& words) {
+    auto shape = machine_there();
+    shape.cpu_features = cpu_features_in("[" + words + "]");
+    return shape;
+  };
+  const std::string one = R"({"cpuid-input-eax": 1, "cpuid-register": "ECX", "features": 5})";
+  const std::string none = R"({"cpuid-input-eax": 7, "cpuid-register": "EBX", "features": 0})";
+  const std::string more = R"({"cpuid-input-eax": 7, "cpuid-register": "EBX", "features": 32})";
+  EXPECT_TRUE(check_same_processor(with(one), with(none + "," + one))) << "a newer QEMU knows more";
+  EXPECT_EQ(check_same_processor(with(one + "," + more), with(one + "," + none)).error().message,
+            "the processor model Nehalem has other features on this node");
+}
+
+TEST(machine_shape, another_node_dictates_no_option) {
+  const auto is_taken = [](const std::function<void(machine_shape&)>& change) {
+    auto shape = machine_there();
+    change(shape);
+    return decode_shape(encode(shape)).has_value();
+  };
+  EXPECT_FALSE(is_taken([](auto& s) { s.machine = "pc-q35-7.2,dumpdtb=file"; }));
+  EXPECT_FALSE(is_taken([](auto& s) { s.machine = "none"; }));
+  EXPECT_FALSE(is_taken([](auto& s) { s.cpu = "max -device x"; }));
+  EXPECT_TRUE(is_taken([](auto& s) { s.disk_ports.resize(256); }));
+  EXPECT_FALSE(is_taken([](auto& s) { s.disk_ports.resize(257); }));
+  EXPECT_FALSE(decode_shape(R"({"vcpus": "many"})"));
+}
+
+TEST(live_move, only_the_node_that_runs_the_vm_asks_and_only_about_this_try) {
+  pb::Vm vm;
+  vm.set_node(1);
+  vm.set_generation(7);
+  vm.set_move_to(2);
+  vm.mutable_moving()->set_live(true);
+  const auto answer = [&](std::uint64_t from, std::uint64_t generation, const pb::Vm* known) {
+    const move_question asked{.vm = 5, .generation = generation, .shape = R"({"a": 1})"};
+    EXPECT_EQ(decode_question(encode(asked)).value(), asked);
+    const auto allowed = may_ask(node_id{from}, asked, known);
+    return allowed ? errc::ok : allowed.error().code;
+  };
+  EXPECT_EQ(answer(1, 7, &vm), errc::ok);
+  EXPECT_EQ(answer(3, 7, &vm), errc::permission_denied);
+  EXPECT_EQ(answer(1, 6, &vm), errc::conflict);
+  EXPECT_EQ(answer(1, 8, &vm), errc::unavailable);
+  EXPECT_EQ(answer(1, 7, nullptr), errc::unavailable);
+  EXPECT_FALSE(decode_question("boot 5 7"));
+}
+
+TEST(live_move, a_run_says_why_it_cannot) {
+  launch_plan plan;
+  guard_state state;
+  const auto why = [&] { return why_run_stays(plan, state).code(); };
+  EXPECT_EQ(why(), pb::Why::RUN_IS_PROCESS);
+  plan.backend = backend_kind::qemu;
+  EXPECT_EQ(why(), pb::Why::RUN_IS_OLD);
+  plan.shape = "{}";
+  state.moves = true;
+  EXPECT_EQ(why(), pb::Why::NOTHING);
+  state.disks = {"aa"};
+  EXPECT_EQ(why(), pb::Why::RUN_NOT_COPIED);
+  plan.copied.folders = {"disks/aa"};
+  plan.forwards = {text_of_forward({8080, 80})};
+  EXPECT_EQ(why(), pb::Why::RUN_HAS_FORWARDS);
+}
+
+/// Node 1 asks node 2, which answers "no" with an error, and "wait" never.
+class two_channels : public ::testing::Test {
+ protected:
+  using result = std::pair<memory_answer, unique_fd>;
+
+  std::future<result> ask(std::string text, node_id to = node_id{2}) {
+    const auto said = std::make_shared<std::promise<result>>();
+    asker_.ask({disks::test::cluster, to, node_.address(), std::move(text), true},
+               [said](memory_answer a, unique_fd fd) {
+                 said->set_value({std::move(a), std::move(fd)});
+               });
+    return said->get_future();
+  }
+  void answer(const memory_question& q) {
+    if (q.text == "no") return q.answer(tl::unexpected(make_error(errc::conflict, "not now")), {});
+    if (q.text == "wait") return;
+    q.answer(to_string(q.from) + " asks " + std::to_string(q.text.size()),
+             [this](unique_fd fd) { far_end_.set_value(std::move(fd)); });
+  }
+
+  std::promise<unique_fd> far_end_;
+  memory_channel asker_{{.self = node_id{1}, .tls = {}, .on_question = {}}};
+  memory_channel asked_{{node_id{2}, {}, [this](const memory_question& q) { answer(q); }}};
+  disks::test::far_node node_{
+      node_id{2}, [this](node_id from, auto stream) { asked_.serve(from, std::move(stream)); }};
+};
+
+TEST_F(two_channels, the_memory_follows_the_longest_question) {
+  const auto [said, near_end] = ask(std::string(memory_channel::text_max_bytes, 'q')).get();
+  EXPECT_EQ(said.value(), "1 asks 65536");
+  const auto far_end = far_end_.get_future().get();
+  ASSERT_EQ(::send(near_end.get(), "m", 1, 0), 1);
+  pollfd readable{far_end.get(), POLLIN, 0};
+  ASSERT_EQ(::poll(&readable, 1, 60'000), 1);
+  char byte = 0;
+  EXPECT_EQ(::recv(far_end.get(), &byte, 1, 0), 1);
+  EXPECT_EQ(byte, 'm');
+}
+
+TEST_F(two_channels, a_refusal_keeps_its_code_and_another_node_is_not_asked) {
+  const auto refused = ask("no").get();
+  EXPECT_EQ(refused.first.error().code, errc::conflict);
+  EXPECT_EQ(refused.first.error().message, "not now");
+  EXPECT_FALSE(refused.second);
+  EXPECT_EQ(ask("yes", node_id{3}).get().first.error().message, "this is node 2, not node 3");
+}
+
+TEST_F(two_channels, connections_are_bounded_and_end_with_their_peer) {
+  std::vector<std::future<result>> waiting(memory_channel::connections_max);
+  for (auto& one : waiting) one = ask("wait");
+  EXPECT_THAT(ask("yes").get().first.error().message, HasSubstr("too many VMs at once"));
+  asker_.end_those_of(node_id{2});
+  for (auto& one : waiting) EXPECT_EQ(one.get().first.error().code, errc::connection_lost);
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,134 @@
+// Disk images that people have: what is taken, and what the others are told.
+#include "runtime/vm/qemu/image.hpp"
+
+#include <cstdlib>
+#include <filesystem>
+
+#include "runtime/base/os/system.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using namespace test;
+
+class images : public ::testing::Test {
+ protected:
+  std::string file(const std::string& name, const std::string& text) {
+    EXPECT_TRUE(write_file(dir_ / name, text, false));
+    return dir_ / name;
+  }
+  /// With qemu-img, whose headers are those that people have.
+  bool make(const std::string& words) {
+    const auto command = "cd '" + dir_.path() + "' && qemu-img " + words + " >/dev/null 2>&1";
+    return std::system(command.c_str()) == 0;
+  }
+  temp_dir dir_;
+};
+
+TEST_F(images, what_is_no_image_is_refused_with_the_command_that_makes_one) {
+  struct row {
+    std::string text;
+    const char* what;
+    const char* remedy;
+  };
+  std::string iso(34'000, '\0');
+  iso.replace(32'769, 5, "CD001");
+  std::string ova(1024, '\0');
+  ova.replace(257, 5, "ustar");
+  std::string vdi(512, '\0');
+  vdi.replace(0x40, 4, "\x7f\x10\xda\xbe");
+  std::string vhd(4608, '\0');
+  vhd.replace(4096, 8, "conectix");
+  const std::vector<row> rows{
+      {"", "empty", "truncate -s 10G"},
+      {"KDMV rest", "vmdk", "qemu-img convert -O qcow2"},
+      {"# Disk DescriptorFile\n", "vmdk", "qemu-img convert"},
+      {vdi, "vdi", "qemu-img convert"},
+      {"vhdxfile", "vhdx", "qemu-img convert"},
+      {vhd, "vhd", "qemu-img convert"},
+      {std::string("QED\0", 4), "QED", "qemu-img convert"},
+      {std::string("QFI\xfb\0\0\0\1", 8), "qcow", "qemu-img convert"},
+      {"\x1f\x8b\x08", "gzip", "gzip -d"},
+      {std::string("\xfd"
+                   "7zXZ\0",
+                   6),
+       "xz", "xz -d"},
+      {"\x28\xb5\x2f\xfd", "zstd", "zstd -d"},
+      {"BZh9", "bzip2", "bzip2 -d"},
+      {"PK\x03\x04", "zip", "unzip"},
+      {ova, "tar", "tar -xf"},
+      {iso, "CD", "--cdrom"},
+  };
+  for (const auto& r : rows) {
+    SCOPED_TRACE(r.what);
+    const auto format = find_image_format(file("x.img", r.text));
+    ASSERT_FALSE(format) << *format;
+    EXPECT_NE(format.error().message.find(r.what), std::string::npos) << format.error().message;
+    EXPECT_NE(format.error().hint.find(r.remedy), std::string::npos) << format.error().hint;
+  }
+  iso.replace(510, 2, "\x55\xaa");
+  EXPECT_EQ(find_image_format(file("x.img", iso)).value_or("refused"), "raw") << "for sticks, too";
+  EXPECT_EQ(find_image_format(file("x.img", std::string(512, '\0'))).value_or("refused"), "raw");
+  EXPECT_EQ(find_image_format(dir_ / "none").error().code, errc::not_found);
+}
+
+TEST_F(images, the_command_of_a_hint_does_what_it_says_as_it_is_typed) {
+  const std::string disk(1 << 20, 'd');
+  const auto run = [&](const std::string& command) {
+    const auto quiet = "cd '" + dir_.path() + "' && (" + command + ") >/dev/null 2>&1";
+    return std::system(quiet.c_str()) == 0;
+  };
+  int tried = 0;
+  for (const std::string name : {"my disk's.img", "disk.img", "disk.qcow2"})
+    for (const std::string pack : {"gzip -n .gz", "xz -k .xz", "zstd -q .zst", "bzip2 -k .bz2",
+                                   "lz4 -q .lz4", "qemu-img convert -O vmdk"}) {
+      const auto suffix = pack.substr(pack.rfind(' ') + 1);
+      const bool is_packed = suffix[0] == '.';
+      for (const bool keeps_suffix : {true, false}) {
+        file("disk", disk);
+        const auto odd = dir_ / (name + (is_packed && keeps_suffix ? suffix : ""));
+        const auto made = is_packed ? pack.substr(0, pack.rfind(' ')) + " -c disk >packed"
+                                    : pack + " -f raw disk packed";
+        if (!run(made)) continue;  // it is not installed
+        std::filesystem::rename(dir_ / "packed", odd);
+        const auto refused = find_image_format(odd);
+        ASSERT_FALSE(refused) << odd;
+        const auto hint = refused.error().hint;
+        const auto command = hint.substr(0, hint.rfind(is_packed ? " unpacks" : " converts"));
+        EXPECT_TRUE(run(command)) << command;
+        int images = 0;
+        for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
+          images += there.path() != dir_ / "disk" && find_image_format(there.path()) ? 1 : 0;
+        EXPECT_EQ(images, 1) << command;
+        EXPECT_FALSE(find_image_format(odd)) << "it is as it was";
+        for (const auto& there : std::filesystem::directory_iterator{dir_.path()})
+          std::filesystem::remove(there.path());
+        ++tried;
+      }
+    }
+  EXPECT_GT(tried, 0);
+}
+
+TEST_F(images, a_file_that_the_header_names_is_opened_only_where_the_user_names_it) {
+  if (!make("create -f raw base.raw 1M")) GTEST_SKIP() << "qemu-img is not installed";
+  ASSERT_TRUE(make("create -f qcow2 alone 1M"));
+  ASSERT_TRUE(make("create -f qcow2 -b base.raw -F raw middle"));
+  ASSERT_TRUE(make("create -f qcow2 -b middle -F qcow2 top"));
+  ASSERT_TRUE(make("create -f qcow2 -o data_file=outside,data_file_raw=on apart 1M"));
+  EXPECT_EQ(find_image_format(dir_ / "top").value_or("refused"), "qcow2");
+  EXPECT_TRUE(check_named_files(dir_ / "alone", {}));
+  const auto refused = check_named_files(dir_ / "top", {dir_ / "middle"});
+  ASSERT_FALSE(refused) << "what the second one names counts, too";
+  EXPECT_NE(refused.error().message.find("base.raw"), std::string::npos) << refused.error().message;
+  EXPECT_NE(refused.error().hint.find("qemu-img convert"), std::string::npos);
+  EXPECT_TRUE(check_named_files(dir_ / "top", {dir_ / "base.raw", dir_ / "middle"}));
+  EXPECT_FALSE(check_named_files(dir_ / "apart", {}));
+  EXPECT_TRUE(check_named_files(dir_ / "apart", {dir_ / "outside"}));
+  ASSERT_TRUE(make("rebase -u -b top -F qcow2 alone"));
+  ASSERT_TRUE(make("rebase -u -b alone -F qcow2 top"));
+  EXPECT_FALSE(check_named_files(dir_ / "top", {dir_ / "top", dir_ / "alone"})) << "it ends";
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,79 @@
+// Claims about what QEMU offers, and what of that a VM is started with.
+#include "runtime/vm/qemu/qemu_capabilities.hpp"
+
+#include <gmock/gmock.h>
+
+#include <string>
+
+#include "messages/schema/cluster.pb.h"
+#include "runtime/vm/host/host.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using ::testing::ElementsAre;
+
+TEST(an_offer, has_the_known_models_that_lack_nothing_and_the_versions_of_q35_in_order) {
+  const auto offer = offer_in(
+      "qemu: a warning\n"
+      R"({"return": {}})"
+      "\r\n"
+      R"({"return": [{"name": "Nehalem-v1", "unavailable-features": []}, 7, {"name": 7},)"
+      R"({"name": "Haswell-v4", "unavailable-features": ["pcid"]}, {"name": "Haswell-v2"},)"
+      R"({"name": "max", "unavailable-features": []},)"
+      R"({"name": "Westmere-v1", "unavailable-features": []}]})"
+      "\r\n"
+      R"({"return": [{"name": "pc-q35-9.2"}, {"name": "pc-q35-10.0"}, {"name": "pc-q35-4.0.1"},)"
+      R"({"name": "pc-q35-noble"}, {"name": "pc-i440fx-9.2"}, {"name": "microvm"}]})");
+  EXPECT_THAT(offer.cpus, ElementsAre("Westmere-v1", "Nehalem-v1"));
+  EXPECT_THAT(offer.types, ElementsAre("pc-q35-10.0", "pc-q35-9.2"));
+  EXPECT_EQ(vendor_in("processor\t: 0\nvendor_id\t: AuthenticAMD\ncpu family\t: 25\n"),
+            "AuthenticAMD");
+}
+
+TEST(an_offer, of_a_real_qemu_has_a_model_and_a_machine) {
+  if (detect_qemu().binary.empty()) GTEST_SKIP() << "there is no QEMU";
+  const auto offer = ask_for_offer(detect_qemu().binary, "tcg");
+  EXPECT_THAT(offer.cpus, ::testing::Contains("Westmere-v1"));
+  EXPECT_THAT(offer.types, ::testing::Contains("pc-q35-6.0"));
+}
+
+TEST(an_offer, gives_an_emulated_guest_a_source_of_entropy) {
+  pb::Vm vm;
+  vm.mutable_machine()->set_cpu("Westmere-v1");
+  vm.mutable_machine()->set_address_bits(40);
+  qemu_request r;
+  r.accelerator = "tcg";
+  (void)choose_machine(vm, {{"Westmere-v1"}, {}, "Intel", 40}, r);
+  EXPECT_EQ(r.cpu,
+            "Westmere-v1,enforce,rdrand=on,vendor=AuthenticAMD,family=15,model=107,stepping=1,"
+            "phys-bits=40");
+}
+
+TEST(an_offer, decides_what_a_vm_is_started_with_which_its_command_line_tells_again) {
+  const qemu_offer offer{{"Haswell-v4"}, {"pc-q35-7.2"}, "Intel", 46};
+  const auto started = [&](const std::string& cpu, const std::string& type) {
+    pb::Vm vm;
+    vm.mutable_machine()->set_cpu(cpu);
+    vm.mutable_machine()->set_address_bits(39);
+    vm.mutable_machine()->set_type(type);
+    qemu_request r;
+    r.binary = "/qemu";
+    r.accelerator = "kvm";
+    r.name = "web";
+    r.uuid = "00000000-0000-0000-0000-000000000001";
+    r.memory_bytes = 64U << 20U;
+    r.disk_image = "/disk";
+    const auto bits = choose_machine(vm, offer, r);
+    const auto has = machine_in(qemu_argv(r).value());
+    EXPECT_EQ(has.address_bits(), has.cpu().empty() ? 0 : bits);
+    return has.cpu() + " " + std::to_string(bits) + " " + has.type();
+  };
+  EXPECT_EQ(started("Haswell-v4", "pc-q35-7.2"), "Haswell-v4 39 pc-q35-7.2");
+  EXPECT_EQ(started("", ""), " 46 ") << "as in earlier releases";
+  EXPECT_EQ(started("EPYC-v1", "pc-q35-9.0"), " 46 ") << "the host has changed since";
+}
+
+}  // namespace
+}  // namespace blixard::vm

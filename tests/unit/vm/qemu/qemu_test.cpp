@@ -1,0 +1,235 @@
+// QEMU's command line: what a typed request becomes, and what is refused.
+#include "runtime/vm/qemu/qemu.hpp"
+
+#include <algorithm>
+#include <functional>
+
+#include "messages/limits.hpp"
+#include "runtime/base/os/system.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using test::temp_dir;
+
+qemu_request request() {
+  qemu_request r;
+  r.binary = "/usr/bin/qemu-system-x86_64";
+  r.accelerator = "tcg";
+  r.name = "web";
+  r.uuid = "00000000-0000-4000-8000-000000000001";
+  r.vcpus = 2;
+  r.memory_bytes = 256 * limits::MiB;
+  r.kernel = "/k/vmlinuz";
+  r.initrd = "/k/initrd.img";
+  return r;
+}
+
+/// The value behind an option, or "".
+std::string option(const std::vector<std::string>& argv, const std::string& name) {
+  const auto at = std::find(argv.begin(), argv.end(), name);
+  return at == argv.end() || at + 1 == argv.end() ? "" : *(at + 1);
+}
+bool has(const std::vector<std::string>& argv, const std::string& word) {
+  return std::find(argv.begin(), argv.end(), word) != argv.end();
+}
+
+TEST(qemu_argv, the_whole_line_of_the_default_guest) {
+  const auto argv = qemu_argv(request());
+  ASSERT_TRUE(argv);
+  const std::vector<std::string> expected{
+      "/usr/bin/qemu-system-x86_64",
+      "-name",
+      "guest=web",
+      "-uuid",
+      "00000000-0000-4000-8000-000000000001",
+      "-machine",
+      "q35",
+      "-accel",
+      "tcg",
+      "-cpu",
+      "max",
+      "-smp",
+      "2",
+      "-m",
+      "size=256M",
+      "-nodefaults",
+      "-no-user-config",
+      "-display",
+      "none",
+      "-chardev",
+      "stdio,id=console,signal=off",
+      "-serial",
+      "chardev:console",
+      "-chardev",
+      "socket,id=qmp,server=on,wait=off,path=qmp.sock",
+      "-mon",
+      "chardev=qmp,mode=control",
+      "-chardev",
+      "socket,id=guard,fd=3",
+      "-mon",
+      "chardev=guard,mode=control",
+      "-sandbox",
+      "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny",
+      "-kernel",
+      "/k/vmlinuz",
+      "-initrd",
+      "/k/initrd.img",
+      "-append",
+      "console=ttyS0 panic=1 no_timer_check",
+      "-no-reboot",
+      "-chardev",
+      "socket,id=agent,server=on,wait=off,path=agent.sock",
+      "-device",
+      "virtio-serial-pci",
+      "-device",
+      "virtserialport,chardev=agent,name=org.qemu.guest_agent.0",
+      "-device",
+      "virtio-balloon-pci,id=balloon",
+      "-device",
+      "pvpanic"};
+  EXPECT_EQ(*argv, expected);
+}
+
+TEST(qemu_argv, a_microvm_without_a_place_for_the_balloon_starts_without_it) {
+  auto r = request();
+  r.accelerator = "kvm";
+  r.links.resize(8, {"52:54:00:00:00:01", 0});
+  r.disks.resize(14);
+  const auto has_balloon = [&r] {
+    return std::ranges::count(qemu_argv(r).value(), "virtio-balloon-device,id=balloon") == 1;
+  };
+  EXPECT_TRUE(has_balloon());
+  r.disks.emplace_back();
+  EXPECT_FALSE(has_balloon());
+}
+
+TEST(qemu_argv, kvm_with_a_kernel_is_a_microvm_and_a_disk_alone_is_not) {
+  auto r = request();
+  r.accelerator = "kvm";
+  EXPECT_EQ(option(*qemu_argv(r), "-machine"), "microvm,acpi=on");
+  EXPECT_EQ(option(*qemu_argv(r), "-cpu"), "host");
+  r.kernel.clear();
+  r.disk_image = "/d.img";
+  const auto argv = qemu_argv(r);
+  EXPECT_EQ(option(*argv, "-machine"), "q35");
+  EXPECT_FALSE(has(*argv, "-kernel"));
+  EXPECT_FALSE(has(*argv, "-no-reboot")) << "an installed system may reboot";
+  EXPECT_EQ(option(*argv, "-device"), "virtio-blk-pci,drive=disk0,id=disk-disk0");
+}
+
+TEST(qemu_argv, a_users_text_stays_one_value) {
+  auto r = request();
+  r.append = "root=/dev/vda -monitor stdio,server";
+  r.disk_image = "/d/a,readonly=off,b.img";
+  r.disk_format = "qcow2";
+  const auto argv = qemu_argv(r);
+  ASSERT_TRUE(argv);
+  EXPECT_EQ(option(*argv, "-append"),
+            "console=ttyS0 panic=1 no_timer_check root=/dev/vda -monitor stdio,server");
+  EXPECT_EQ(option(*argv, "-blockdev"),
+            "driver=file,node-name=disk0-file,filename=/d/a,,readonly=off,,b.img,discard=unmap");
+  EXPECT_FALSE(has(*argv, "-monitor"));
+  r.append = "console=hvc0";
+  EXPECT_EQ(option(*qemu_argv(r), "-append"), "panic=1 no_timer_check console=hvc0");
+}
+
+TEST(qemu_argv, what_a_guest_gives_back_is_free_where_that_can_be) {
+  auto r = request();
+  r.disks.push_back({"/d/disks/1/data", {}});
+  const auto has_word = [&](const char* part) {
+    return std::ranges::any_of(
+        *qemu_argv(r), [part](const auto& word) { return word.find(part) != std::string::npos; });
+  };
+  EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap"));
+  EXPECT_FALSE(has_word("discard=off"));
+  r.copied = true;
+  EXPECT_TRUE(has_word("drive=scratch,id=disk-scratch,discard=off")) << "QEMU would drop it";
+  EXPECT_TRUE(has_word("filename=/d/disks/1/data,discard=unmap,detect-zeroes=unmap"));
+}
+
+TEST(qemu_argv, ports_are_forwarded_from_loopback_only_and_without_ports_there_is_no_network) {
+  auto r = request();
+  EXPECT_FALSE(has(*qemu_argv(r), "-netdev"));
+  r.ports = {{8080, 80}, {2222, 22}};
+  EXPECT_EQ(
+      option(*qemu_argv(r), "-netdev"),
+      "user,id=net0,restrict=on,hostfwd=tcp:127.0.0.1:8080-:80,hostfwd=tcp:127.0.0.1:2222-:22");
+}
+
+TEST(qemu_argv, memory_is_rounded_up_to_whole_mebibytes) {
+  auto r = request();
+  r.memory_bytes = 64 * limits::MiB + 1;
+  EXPECT_EQ(option(*qemu_argv(r), "-m"), "size=65M");
+}
+
+TEST(qemu_argv, what_is_refused) {
+  struct row {
+    const char* why;
+    std::function<void(qemu_request&)> change;
+  };
+  const std::vector<row> rows{
+      {"control characters", [](auto& r) { r.append = "a\nb"; }},
+      {"control characters",
+       [](auto& r) {
+         r.name = std::string{"a\0b", 3};
+       }},
+      {"control characters", [](auto& r) { r.kernel = "/k\x7f"; }},
+      {"neither a kernel nor a disk", [](auto& r) { r.kernel.clear(); }},
+      {"accelerator", [](auto& r) { r.accelerator = "xen"; }},
+      {"disk format", [](auto& r) { r.disk_format = "vmdk"; }},
+      {"vcpus", [](auto& r) { r.vcpus = 0; }},
+      {"vcpus", [](auto& r) { r.vcpus = 256; }},
+      {"16M", [](auto& r) { r.memory_bytes = limits::MiB; }},
+      {"port",
+       [](auto& r) {
+         r.ports = {{0, 80}};
+       }},
+      {"port",
+       [](auto& r) {
+         r.ports = {{80, 0}};
+       }},
+      {"port",
+       [](auto& r) {
+         r.ports = {{80, 1}, {80, 2}};
+       }},
+  };
+  for (const auto& r : rows) {
+    auto changed = request();
+    r.change(changed);
+    const auto argv = qemu_argv(changed);
+    ASSERT_FALSE(argv) << r.why;
+    EXPECT_EQ(argv.error().code, errc::invalid_argument);
+    EXPECT_NE(argv.error().message.find(r.why), std::string::npos) << argv.error().message;
+  }
+}
+
+TEST(qemu_argv, memory_that_may_come_is_what_a_processor_can_address) {
+  // Tried with QEMU 7.2: `-cpu max,phys-bits=36` starts with 12 GiB, and not with 16.
+  EXPECT_EQ(memory_within(36), 12 * limits::GiB);
+  EXPECT_EQ(memory_within(39), 460 * limits::GiB);
+  EXPECT_EQ(memory_within(40), 960 * limits::GiB);
+  EXPECT_EQ(memory_within(32), 0U);
+  EXPECT_GT(memory_within(46), 30'000 * limits::GiB);
+}
+
+TEST(qemu_files, each_missing_or_odd_file_is_named) {
+  const temp_dir dir;
+  ASSERT_TRUE(write_file(dir / "k", "kernel", false));
+  auto r = request();
+  r.kernel = dir / "k";
+  r.initrd.clear();
+  EXPECT_TRUE(check_qemu_files(r));
+  r.initrd = dir / "none";
+  EXPECT_EQ(check_qemu_files(r).error().message,
+            "initrd " + dir.path() + "/none: No such file or directory");
+  EXPECT_EQ(check_qemu_files(r).error().code, errc::not_found);
+  r.initrd.clear();
+  r.disk_image = dir.path();
+  EXPECT_EQ(check_qemu_files(r).error().message,
+            "disk image " + dir.path() + " is not a regular file");
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,0 +1,269 @@
+// UEFI's variables, what a start makes of a firmware disk, and what is heard of OVMF.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <random>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "messages/domain/firmware.hpp"
+#include "runtime/base/os/system.hpp"
+#include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/sha256.hpp"
+#include "runtime/guard/process/uefi_watch.hpp"
+#include "runtime/vm/qemu/firmware_disk.hpp"
+#include "runtime/vm/qemu/ovmf.hpp"
+#include "runtime/vm/qemu/qemu.hpp"
+#include "runtime/vm/qemu/secure_boot_keys.hpp"
+#include "runtime/vm/qemu/uefi_variables.hpp"
+#include "tests/unit/vm/support.hpp"
+
+namespace blixard::vm {
+namespace {
+
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+constexpr const char* global = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
+
+uefi_variable variable(std::u16string name, std::string value) {
+  return {uefi_guid(global), std::move(name), 7, {}, std::move(value)};
+}
+
+uefi_variables with(std::initializer_list<uefi_variable> all) {
+  uefi_variables out;
+  for (const auto& one : all) out.set(one);
+  return out;
+}
+
+TEST(uefi_variables, without_any_are_the_file_of_ovmf_and_those_with_keys_are_read) {
+  const auto keys = find_ovmf().keys;
+  if (keys.empty()) GTEST_SKIP() << "ovmf is not installed";
+  EXPECT_TRUE(uefi_variables{}.bytes().value() ==
+              read_file(keys.substr(0, keys.rfind('/')) + "/OVMF_VARS_4M.fd").value());
+  const auto read = uefi_variables::read(read_file(keys).value()).value();
+  EXPECT_TRUE(read.has_keys());
+  EXPECT_THAT(read.certificates(key_list::db),
+              Contains(HasSubstr("Microsoft Corporation UEFI CA 2011")));
+  EXPECT_TRUE(uefi_variables::read(read.bytes().value())->all() == read.all());
+}
+
+TEST(uefi_variables, that_were_being_replaced_count_until_the_new_one_is_whole) {
+  constexpr std::size_t first = 100;
+  constexpr std::size_t second = first + 68;
+  constexpr std::size_t state = 2;
+  constexpr std::size_t name = 60;
+  auto flash = with({variable(u"a", "old."), variable(u"b", "new.")}).bytes().value();
+  flash[second + name] = 'a';
+  const auto values = [&](char of_old, char of_new) {
+    flash[first + state] = of_old;
+    flash[second + state] = of_new;
+    const auto read = uefi_variables::read(flash).value();
+    std::string out;
+    for (const auto& v : read.all()) out += v.value;
+    return out;
+  };
+  EXPECT_EQ(values('\x3e', '\x7f'), "old.");
+  EXPECT_EQ(values('\x3e', '\x3f'), "new.");
+  EXPECT_EQ(values('\x3c', '\x3f'), "new.");
+  EXPECT_EQ(values('\x3c', '\x3d'), "");
+}
+
+TEST(uefi_variables, get_a_boot_entry_in_front_of_the_others) {
+  auto v = with({variable(u"Boot0000", "x"), variable(u"BootOrder", std::string(2, '\0'))});
+  v.add_boot_entry({1, 2048, 4096, "abcd"}, "/a", "\xc3\xa4");
+  EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"BootOrder")->value), "01000000");
+  EXPECT_EQ(hex_of(v.find(uefi_guid(global), u"Boot0001")->value),
+            "010000003800e4000000"  // active, the path's length, the title
+            "04012a000100000000080000000000000010000000000000"  // the partition
+            "616263640000000000000000000000000101"
+            "04040a005c0061000000"  // the file
+            "7fff0400");
+}
+
+TEST(uefi_variables, that_a_guest_has_damaged_are_refused_or_read_within_the_store) {
+  auto v = with({variable(u"PK", "key")});
+  v.trust(key_list::db, "one");
+  v.trust(key_list::db, "one");
+  v.trust(key_list::db, "two");
+  EXPECT_THAT(v.certificates(key_list::db), ElementsAre("one", "two"));
+  auto flash = v.bytes().value();
+  EXPECT_FALSE(uefi_variables::read(flash.substr(0, 131072)));
+  std::mt19937 random{1};
+  int refused = 0;
+  for (int i = 0; i < 3000; ++i) {
+    char& damaged = flash[random() % 400];
+    const char was = std::exchange(damaged, static_cast<char>(random()));
+    if (const auto read = uefi_variables::read(flash))
+      EXPECT_LE(read->certificates(key_list::db).size(), 3U);
+    else
+      ++refused;
+    damaged = was;
+  }
+  EXPECT_GT(refused, 0);
+  v.set(variable(u"large", std::string(uefi_store_bytes, 'x')));
+  EXPECT_EQ(v.bytes().error().code, errc::too_large);
+}
+
+TEST(keys_of_2023, have_the_fingerprints_of_the_manual) {
+  std::vector<std::string> found;
+  for (const auto& key : keys_of_2023()) {
+    sha256 sum;
+    sum.add(key.certificate);
+    found.push_back((key.list == key_list::kek ? "KEK " : "db ") + hex_of(sum.end()));
+  }
+  EXPECT_THAT(found,
+              ElementsAre("KEK 3cd3f0309edae228767a976dd40d9f4affc4fbd5218f2e8cc3c9dd97e8ac6f9d",
+                          "db 076f1fea90ac29155ebf77c17682f75f1fdd1be196da302dc8461e350a9ae330",
+                          "db f6124e34125bee3fe6d79a574eaa7b91c0e7bd9d929c1a321178efd611dad901",
+                          "db e5be3e64c6e66a281457ecdece0d6d0787577aad2a3a0144262c10c14ba8d8f1"));
+}
+
+// ---------------------------------------------------------------- the firmware disk
+
+struct firmware_disk : ::testing::Test {
+  static constexpr std::size_t tpm_at = 1024 * 1024;
+  const test::temp_dir dir;
+
+  void SetUp() override {
+    auto keys = with({variable(u"PK", "host's"), variable(u"Lang", "eng")});
+    keys.trust(key_list::db, "of 2011");
+    ASSERT_TRUE(write_file(dir / "keys", keys.bytes().value(), false));
+    std::string disk(firmware_disk_bytes, '\0');
+    disk.replace(tpm_at, 3, "tpm");
+    ASSERT_TRUE(write_file(dir / "disk", disk, false));
+  }
+  void TearDown() override { EXPECT_EQ(bytes().substr(tpm_at, 3), "tpm"); }
+
+  std::string bytes() const { return read_file(dir / "disk").value(); }
+  void put(std::size_t at, const std::string& what) const {
+    ASSERT_TRUE(write_file(dir / "disk", bytes().replace(at, what.size(), what), false));
+  }
+  void guest_writes(const uefi_variable& one) const {
+    auto v = uefi_variables::read(bytes()).value();
+    v.set(one);
+    put(0, v.bytes().value());
+  }
+  uefi_variables start(const firmware_wish& wish) const {
+    const auto done = fit_firmware_disk(dir / "disk", wish, dir / "keys");
+    EXPECT_TRUE(done) << done.error().message;
+    return uefi_variables::read(bytes()).value();
+  }
+  static bool has_entry(const uefi_variables& v) {
+    return v.find(uefi_guid(global), u"Boot0007") != nullptr;
+  }
+};
+
+TEST_F(firmware_disk, gains_and_loses_keys_with_secure_boot_and_keeps_the_rest) {
+  EXPECT_TRUE(start({}).all().empty());
+  guest_writes(variable(u"Boot0007", "debian"));
+  const auto secure = start({.secure = true});
+  EXPECT_TRUE(secure.has_keys() && has_entry(secure));
+  EXPECT_EQ(secure.certificates(key_list::db).size(), 4U);
+  EXPECT_EQ(secure.certificates(key_list::kek).size(), 1U);
+  EXPECT_TRUE(start({}).all() == with({variable(u"Boot0007", "debian")}).all());
+}
+
+TEST_F(firmware_disk, of_an_imported_machine_gets_new_keys_only_when_asked_and_once) {
+  put(0, with({variable(u"PK", "its own")}).bytes().value());
+  EXPECT_TRUE(start({.secure = true}).certificates(key_list::db).empty());
+  const auto renewed = start({.secure = true, .keys_index = 9});
+  EXPECT_EQ(renewed.certificates(key_list::db).size(), 3U);
+  EXPECT_EQ(renewed.find(uefi_guid(global), u"PK")->value, "its own");
+  put(0, uefi_variables{}.bytes().value());  // its owner has removed them in the firmware's menu
+  const auto before = bytes();
+  start({.secure = true, .keys_index = 9});
+  start({.secure = true});  // a clone
+  EXPECT_TRUE(bytes() == before);
+}
+
+TEST_F(firmware_disk, that_is_damaged_stays_as_it_is_until_it_is_reset) {
+  start({});
+  put(40, "oops");
+  const auto before = bytes();
+  const auto refused = fit_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
+  ASSERT_FALSE(refused);
+  EXPECT_EQ(
+      refused.error().message,
+      "its UEFI variables cannot be changed: these are not the variables of an OVMF of 4 MiB");
+  EXPECT_TRUE(bytes() == before);
+  EXPECT_TRUE(start({.secure = true, .variables_index = 5}).has_keys());
+  guest_writes(variable(u"Boot0007", "debian"));
+  EXPECT_TRUE(has_entry(start({.secure = true, .variables_index = 5})));
+  EXPECT_FALSE(has_entry(start({.secure = true, .variables_index = 6})));
+}
+
+TEST_F(firmware_disk, never_starts_secure_without_keys) {
+  ASSERT_TRUE(write_file(dir / "keys", uefi_variables{}.bytes().value(), false));
+  const auto refused = fit_firmware_disk(dir / "disk", {.secure = true}, dir / "keys");
+  ASSERT_FALSE(refused);
+  EXPECT_THAT(refused.error().message, HasSubstr("has no keys for secure boot"));
+}
+
+TEST_F(firmware_disk, is_whole_after_a_power_cut_amid_a_change) {
+  start({});
+  guest_writes(variable(u"Boot0007", "debian"));
+  const auto wanted = start({.secure = true});
+  put(uefi_flash_bytes, "blixard-uefi 1");  // as it says while the variables are written
+  put(0, std::string(4096, 'x'));
+  EXPECT_TRUE(start({.secure = true}).all() == wanted.all());
+}
+
+// ---------------------------------------------------------------- QEMU and OVMF
+
+TEST(a_machine_with_uefi, is_no_microvm_and_its_firmware_disk_takes_no_device_or_port) {
+  qemu_request r;
+  r.accelerator = "kvm";
+  r.memory_bytes = 256 << 20;
+  r.kernel = "/vmlinuz";
+  r.uefi_code = "/OVMF.fd";
+  r.disks = {{"/own", "", ""}, {"/data", "data", "d"}};
+  const auto devices = [&] {
+    auto argv = qemu_argv(r).value();
+    std::erase_if(argv, [](const auto& word) {
+      return !word.starts_with("virtio-") && !word.starts_with("pcie-root-port");
+    });
+    return argv;
+  };
+  const auto without = devices();
+  r.disks.insert(r.disks.begin() + 1, {"/variables", std::string{firmware_disk_name}, "f"});
+  EXPECT_EQ(devices(), without);
+  EXPECT_FALSE(is_microvm(r));
+  EXPECT_THAT(qemu_argv(r).value(), Not(Contains("smm=on")));
+  r.secure_boot = true;
+  EXPECT_THAT(qemu_argv(r).value(), Contains("driver=cfi.pflash01,property=secure,value=on"));
+}
+
+TEST(uefi_watch, tells_what_ovmf_has_said_in_whatever_pieces) {
+  const std::string disk = "Boot0001 \"UEFI Misc Device\" from PciRoot(0x0)/Pci(0x1,0x0)";
+  const std::string shell = "Boot0002 \"EFI Internal Shell\" from Fv(7CB8BDC9)/FvFile(7C04A583)";
+  const auto failed = [](const std::string& what, const char* why) {
+    return "\x1b[2J\x1b[01;01HBdsDxe: failed to load " + what + ": " + why + "\r\n";
+  };
+  const std::string nothing = "BdsDxe: No bootable option or device was found.\r\n";
+  const auto starts = [](const std::string& what) { return "BdsDxe: starting " + what + "\r\n"; };
+  const std::pair<std::string, boot_trouble> rows[] = {
+      {failed(disk, "Not Found"), boot_trouble::none},
+      {failed(disk, "Not Found") + starts(shell), boot_trouble::no_loader},
+      {failed(disk, "Not Found") + "\r\n>>Start PXE over IPv4.\r\n", boot_trouble::no_loader},
+      {failed(shell, "Access Denied") + nothing, boot_trouble::no_loader},
+      {failed(disk, "Access Denied") + nothing, boot_trouble::loader_refused},
+      {failed(disk, "Security Violation"), boot_trouble::loader_refused},
+      {failed(disk, "Access Denied") + starts(disk), boot_trouble::none},
+      {std::string(5000, 'x') + "\n" + nothing, boot_trouble::no_loader},
+      {"$ grep 'BdsDxe: No bootable option' log\n", boot_trouble::none},
+  };
+  for (const auto& [printed, trouble] : rows) {
+    EXPECT_EQ(uefi_watch{}.hear(printed), trouble) << printed;
+    uefi_watch watch;
+    for (const char c : printed) watch.hear({&c, 1});
+    EXPECT_EQ(watch.hear({}), trouble) << printed;
+  }
+}
+
+}  // namespace
+}  // namespace blixard::vm

@@ -1,1 +1,0 @@
-blixard_test(words_test LINK blixard_words)
