@@ -1,11 +1,11 @@
-"""What README.md, and the pages that go on from there, tell a newcomer to type does what they say.
+"""Checks that the commands in the README and the manual's introductory pages work as documented.
 
-The commands are taken from their blocks and run: `scripts/run` as it is (three real nodes on
-loopback, their data in a temporary folder), the client's commands against it word for word, and the
-nodes of "one node per machine" with folders and ports of the test's own. A session's output is
-compared with the README's, but for numbers.
+The tests extract commands from the pages' code blocks and run them. `scripts/run` starts three real
+nodes on loopback, with their data in a temporary directory, and the client commands run against
+them unchanged. The `blixard node` examples get temporary directories and free ports. The output of
+the tutorial's session is compared with the page, ignoring values that vary between runs.
 
-`readme_test.py --picture` draws the README's session anew into apps/manual/tutorial/session.svg.
+`readme_test.py --picture` regenerates apps/manual/tutorial/session.svg from that session.
 """
 import contextlib
 import html
@@ -29,38 +29,41 @@ from suite import full, main  # noqa: E402
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BIN = os.environ.get("BLIXARD_BIN", str(ROOT / "build/dev/apps/blixard"))
-PAGES = ("README.md", "apps/manual/how-to/install.md", "runtime/net/README.md")
-README = "\n".join((ROOT / page).read_text() for page in PAGES)
-# Nodes do not try KVM: where it does not work, as in many virtual machines, that takes 5 s at each start.
+README = ROOT / "README.md"
+TUTORIAL = ROOT / "apps/manual/tutorial/first-vm.md"
+INSTALL = ROOT / "apps/manual/how-to/install.md"
+RECOVER = ROOT / "apps/manual/how-to/recover.md"
+MONITORING = ROOT / "apps/manual/how-to/monitoring.md"
+TLS = ROOT / "apps/manual/reference/tls.md"
+# Skip the KVM probe: it adds 5 s to each start where KVM does not work, as in many virtual machines.
 ENVIRONMENT = {**os.environ, "BLIXARD_ACCEL": "tcg", "NO_COLOR": "1",
                "BLIXARD_RUN_PROFILE": pathlib.Path(BIN).parents[1].name}
-SECONDS = 600  # for anything: scripts build what is not there yet
+SECONDS = 600  # timeout for every step; the scripts may have to build first
 PROMPT = re.compile(r"(blixard n\d \w+ t\d+> |\$ )")
 PICTURE = ROOT / "apps/manual/tutorial/session.svg"
 
 
-def blocks(language):
-    return re.findall(rf"```{language}\n(.*?)```", README, re.S)
+def blocks(page, language):
+    return re.findall(rf"```{language}\n(.*?)```", page.read_text(), re.S)
 
 
-def shell_lines(*begin, tls=False):
-    """The commands of the sh blocks that begin with these words, without comments."""
+def shell_lines(page, *begin):
+    """Returns the commands in the page's sh blocks that start with these words, without comments."""
     found = [
         words
-        for block in blocks("sh")
+        for block in blocks(page, "sh")
         for line in block.replace("\\\n", " ").splitlines()
         for words in [shlex.split(line, comments=True)]
         if [w.rpartition("/")[2] for w in words[: len(begin)]] == list(begin)
-        and ("--tls-ca" in words) == tls
     ]
-    assert found, f"none of {PAGES} has a command that begins with {begin}"
+    assert found, f"{page} has no command that starts with {begin}"
     return found
 
 
 def session():
-    """The commands given to the shell in the console block, and the lines that came of them."""
+    """Returns the shell commands in the tutorial's console block, and their output lines."""
     commands, output = [], []
-    for line in blocks("console")[0].splitlines():
+    for line in blocks(TUTORIAL, "console")[0].splitlines():
         prompt = PROMPT.match(line)
         if prompt and prompt[1] != "$ ":
             commands.append(line[prompt.end() :])
@@ -70,8 +73,8 @@ def session():
 
 
 def picture():
-    """The console block as a terminal shows it, as SVG."""
-    lines = blocks("console")[0].splitlines()
+    """Renders the tutorial's console block as an SVG image of a terminal."""
+    lines = blocks(TUTORIAL, "console")[0].splitlines()
     width, height = 36 + 9 * max(map(len, lines)), 36 + 19 * len(lines)
     drawn = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}"'
@@ -93,33 +96,33 @@ def picture():
     return "\n".join([*drawn, "</g>", "</svg>", ""])
 
 
-# What differs from run to run and from host to host, and nothing else: log indexes (the nodes that
-# join become voters together or one by one, which is one entry more), the cluster's id, what the
-# host has, and what runs the guest.
+# The only values that may differ between runs and hosts: the cluster ID, the host's capacity, the
+# accelerator and log indexes. Indexes vary because joining nodes become voters either together or
+# one at a time, which takes one more entry.
 VARIES = [
     (r"\b[0-9a-f]{16}\b", "ID"),
     (r"^(term|commit|applied) +\d+$", r"\1 N"),
     (r"^vcpus +0/\d+ used$", "vcpus 0/N used"),
     (r"^(memory|disk) +0/[\d.]+[MGTP]? used$", r"\1 0/N used"),
     (r"\bat index \d+", "at index N"),
-    (r"\bversion (\d+) \(index \1\)", "version N (index N)"),  # of a key: that of its entry
+    (r"\bversion (\d+) \(index \1\)", "version N (index N)"),  # a key's version is its log index
     (r"\bscore [01]\.\d{3}$", "score S"),
     (r"\((tcg|kvm)\)", "(ACCEL)"),
 ]
 
 
 def shape(lines):
-    """The lines without what varies, and without how wide their columns are for that."""
+    """Returns the lines with varying values replaced and column widths normalised."""
     text = "\n".join(lines)
-    for what, instead in VARIES:
-        text = re.sub(what, instead, text, flags=re.M)
+    for pattern, replacement in VARIES:
+        text = re.sub(pattern, replacement, text, flags=re.M)
     return [re.sub(" +", " ", line).strip() for line in text.splitlines()]
 
 
 class Shape(unittest.TestCase):
     FOLLOWER = " 2  127.0.0.1:7002  follower  ready  0.1.0"
 
-    def test_it_is_the_same_for_all_that_varies_between_two_runs(self):
+    def test_values_that_vary_between_runs_are_ignored(self):
         for one, other in (
             ("commit   9", "commit   10"),
             ("memory   0/23.5G used", "memory   0/8035M used"),
@@ -127,7 +130,7 @@ class Shape(unittest.TestCase):
         ):
             self.assertEqual(shape([one]), shape([other]))
 
-    def test_and_for_nothing_else(self):
+    def test_other_differences_are_detected(self):
         for one, other in (
             ("nodes    3 of 3 healthy", "nodes    2 of 3 healthy"),
             ("leader   node 1", "leader   node 2"),
@@ -140,8 +143,8 @@ class Shape(unittest.TestCase):
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="blixard-readme."))
-        self.addCleanup(shutil.rmtree, self.folder, True)
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix="blixard-readme."))
+        self.addCleanup(shutil.rmtree, self.directory, True)
 
 
 class Run(Case):
@@ -152,99 +155,99 @@ class Run(Case):
             [ROOT / "scripts/run"],
             stdin=subprocess.PIPE,
             text=True,
-            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.folder)},
+            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.directory)},
             **pipes,
         )
 
     def run_script(self, *commands):
-        """(exit code, what it printed) of the commands from a pipe."""
+        """Pipes the commands into scripts/run and returns (exit code, stdout)."""
         with self.script(stdout=subprocess.PIPE, stderr=subprocess.PIPE) as p:
             out, err = p.communicate("".join(c + "\n" for c in commands), SECONDS)
-        self.said = out + err
+        self.output = out + err
         return p.returncode, out
 
-    def run_to_a_terminal(self, *commands):
-        """The same with answers as a person sees them: a pipe gets technical columns, too."""
+    def run_in_terminal(self, *commands):
+        """Like run_script, but stdout is a terminal, because a pipe gets extra columns."""
         screen, terminal = pty.openpty()
         with self.script(stdout=terminal, stderr=subprocess.PIPE) as p, open(screen, "rb", 0) as shown:
             os.close(terminal)
             _, err = p.communicate("".join(c + "\n" for c in commands), SECONDS)
             out = b""
-            with contextlib.suppress(OSError):  # the end of a terminal
+            with contextlib.suppress(OSError):  # reading a closed terminal raises EIO
                 while part := shown.read(4096):
                     out += part
-        self.said = out.decode() + err
+        self.output = out.decode() + err
         return p.returncode, out.decode()
 
-    def test_a_newcomer_gets_three_nodes_and_finds_them_again(self):
+    def test_three_nodes_start_and_keep_their_state_between_runs(self):
         code, out = self.run_script(
             "kv put colour blue",
             "cluster status",
             "vm create web --backend process --command 'sleep 1000'",
             "wait vm web --for=running --timeout 60",
         )
-        self.assertEqual(code, 0, self.said)
+        self.assertEqual(code, 0, self.output)
         self.assertIn("3 of 3", out)
         self.assertIn("running", out)
         code, out = self.run_script("kv get colour", "vm list")
-        self.assertEqual(code, 0, self.said)
+        self.assertEqual(code, 0, self.output)
         self.assertIn("blue", out)
         self.assertIn("web", out)
-        self.assertEqual(self.run_script("kv get no", "kv put never reached")[0], 3, self.said)
-        self.assertEqual(self.run_script("kv get never")[0], 3, "the script went on")
+        self.assertEqual(self.run_script("kv get no", "kv put never reached")[0], 3, self.output)
+        self.assertEqual(self.run_script("kv get never")[0], 3, "the script continued after an error")
 
     @full
     def test_the_next_run_does_not_wait_for_a_node_that_was_removed(self):
-        self.assertEqual(self.run_script("kv put k v", "cluster remove 3")[0], 0, self.said)
+        self.assertEqual(self.run_script("kv put k v", "cluster remove 3")[0], 0, self.output)
         code, out = self.run_script("kv get k", "cluster status")
-        self.assertEqual((code, out[:2]), (0, "v\n"), self.said)
-        self.assertIn("node 3 was removed from the cluster", self.said)
-        self.assertNotIn("waiting until", self.said)
-        self.assertNotIn("not ready", self.said)
-        shutil.rmtree(self.folder / "node-3")
+        self.assertEqual((code, out[:2]), (0, "v\n"), self.output)
+        self.assertIn("node 3 was removed from the cluster", self.output)
+        self.assertNotIn("waiting until", self.output)
+        self.assertNotIn("not ready", self.output)
+        shutil.rmtree(self.directory / "node-3")
         code, out = self.run_script("kv get k", "cluster status")
-        self.assertEqual(code, 0, self.said)
+        self.assertEqual(code, 0, self.output)
         self.assertIn("3 of 3", out)
 
-    def test_nothing_is_said_of_a_node_that_somebody_killed(self):
+    def test_a_killed_node_produces_no_shell_message(self):
         with self.script(stdout=subprocess.PIPE, stderr=subprocess.PIPE) as shell:
             shell.stdin.write("kv put k v\n")
             shell.stdin.flush()
             self.assertIn("ok", shell.stdout.readline())
-            ready = json.loads((self.folder / "node-2.out").read_text().splitlines()[0])
+            ready = json.loads((self.directory / "node-2.out").read_text().splitlines()[0])
             os.kill(ready["pid"], signal.SIGKILL)
-            for _ in range(SECONDS * 20):  # until the script has taken notice
+            for _ in range(SECONDS * 20):  # wait until the script has reaped the process
                 if not pathlib.Path(f"/proc/{ready['pid']}").exists():
                     break
                 time.sleep(0.05)
-            _, said = shell.communicate("kv put k w\n", SECONDS)
-        self.assertEqual(shell.returncode, 0, said)
-        self.assertEqual([line for line in said.splitlines() if "illed" in line], [])
+            _, output = shell.communicate("kv put k w\n", SECONDS)
+        self.assertEqual(shell.returncode, 0, output)
+        self.assertEqual([line for line in output.splitlines() if "illed" in line], [])
 
-    def test_the_session_goes_as_the_readme_shows_it(self):
+    def test_the_session_matches_the_tutorial(self):
         commands, shown = session()
         self.assertGreater(len(commands), 5)
         wrong = [line for line in shown if line.startswith(("error:", "hint:"))]
-        code, out = self.run_to_a_terminal(*commands)
-        # The last command is the one that is mistyped: as a script it ends there, with its code.
-        self.assertEqual(code, 2, self.said)
+        code, out = self.run_in_terminal(*commands)
+        # The last command is mistyped on purpose, so the script exits with the usage error code.
+        self.assertEqual(code, 2, self.output)
         right = [line for line in shown if line not in wrong]
         self.assertEqual(shape(out.splitlines()), shape(right))
         for line in wrong:
-            self.assertIn(line, self.said)
+            self.assertIn(line, self.output)
 
-    def test_the_picture_shows_that_session(self):
-        self.assertEqual(PICTURE.read_text(), picture(), "readme_test.py --picture draws it anew")
+    def test_the_picture_matches_the_session(self):
+        self.assertEqual(PICTURE.read_text(), picture(), "run readme_test.py --picture")
 
-    def test_the_commands_of_the_client_work_beside_the_shell(self):
+    def test_client_commands_work_while_the_shell_is_open(self):
         with self.script(stdout=subprocess.PIPE) as shell:
             shell.stdin.write("kv put colour blue\n")
             shell.stdin.flush()
             self.assertIn("ok", shell.stdout.readline())
-            for words in shell_lines("blixard", "ctl"):
-                done = subprocess.run(  # what it writes is nothing for the checkout
+            for words in shell_lines(TUTORIAL, "blixard", "ctl") + shell_lines(RECOVER, "blixard", "ctl"):
+                done = subprocess.run(  # cwd keeps the backup file out of the checkout
                     [BIN, *words[1:]],
-                    cwd=self.folder,
+                    cwd=self.directory,
                     text=True,
                     capture_output=True,
                     timeout=SECONDS,
@@ -253,8 +256,8 @@ class Run(Case):
             shell.stdin.close()
             self.assertEqual(shell.wait(SECONDS), 0)
 
-    def test_the_line_with_a_pipe_runs_its_command(self):
-        [line] = re.findall(r"`(echo .* \| \./scripts/run)`", README)
+    def test_the_pipe_example_runs_its_command(self):
+        [line] = re.findall(r"`(echo .* \| \./scripts/run)`", TUTORIAL.read_text())
         done = subprocess.run(
             line,
             shell=True,
@@ -262,7 +265,7 @@ class Run(Case):
             text=True,
             capture_output=True,
             timeout=SECONDS,
-            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.folder)},
+            env={**ENVIRONMENT, "BLIXARD_RUN_DIR": str(self.directory)},
         )
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertIn("3 of 3", done.stdout)
@@ -270,17 +273,20 @@ class Run(Case):
 
 class OneNodePerMachine(Case):
     def start(self, words, first, bind=("--bind", "127.0.0.1:0")):
-        """A node line of the README, on a folder and ports of the test: its ready event."""
+        """Runs a documented node command with a temporary directory and free ports.
+
+        Returns the process and its ready event.
+        """
         number = words[words.index("--id") + 1]
         own = {
             "blixard": BIN,
-            "/var/lib/blixard": str(self.folder / number),
+            "/var/lib/blixard": str(self.directory / number),
             "127.0.0.1:7001": first,
             "10.0.0.1:7001": "127.0.0.1:0",
         }
         node = subprocess.Popen(
             [own.get(w, w) for w in words] + [*bind, "--metrics", "127.0.0.1:0"],
-            cwd=self.folder,
+            cwd=self.directory,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
@@ -297,8 +303,8 @@ class OneNodePerMachine(Case):
         node.stdout.close()
         return code
 
-    def test_the_nodes_start_join_and_start_again(self):
-        first, second, later = shell_lines("blixard", "node")
+    def test_nodes_start_join_and_restart(self):
+        first, second, later = shell_lines(INSTALL, "blixard", "node")
         _, ready = self.start(first, None)
         self.assertEqual((ready["event"], ready["id"]), ("ready", 1))
         address = ready["bind"]
@@ -309,10 +315,10 @@ class OneNodePerMachine(Case):
         self.assertEqual((again["event"], again["id"]), ("ready", 2))
         self.assertGreaterEqual(again["last_index"], ready["last_index"])
 
-    def test_the_first_screen_makes_a_cluster(self):
-        def typed(host, words, *more):
-            own = {**ENVIRONMENT, "BLIXARD_CONFIG": str(self.folder / f"{host}.toml"),
-                   "XDG_CONFIG_HOME": str(self.folder)}
+    def test_the_readme_commands_create_a_cluster(self):
+        def run_on(host, words, *more):
+            own = {**ENVIRONMENT, "BLIXARD_CONFIG": str(self.directory / f"{host}.toml"),
+                   "XDG_CONFIG_HOME": str(self.directory)}
             done = subprocess.run([BIN, *words[2:], *more], text=True, capture_output=True, timeout=SECONDS, env=own)
             self.assertEqual(done.returncode, 0, done.stderr)
             return done.stdout
@@ -320,40 +326,40 @@ class OneNodePerMachine(Case):
         def set_up(host, words):
             with socket.create_server(("127.0.0.1", 0)) as free:
                 address = f"127.0.0.1:{free.getsockname()[1]}"
-            said = typed(host, words, "--address", address, "--data-dir", str(self.folder / host),
-                         "--config", str(self.folder / f"{host}.toml"))
-            line = shlex.split(re.search(r"(?m)^  (blixard node .*)$", said)[1])
+            output = run_on(host, words, "--address", address, "--data-dir", str(self.directory / host),
+                         "--config", str(self.directory / f"{host}.toml"))
+            line = shlex.split(re.search(r"(?m)^  (blixard node .*)$", output)[1])
             self.assertEqual(self.start([*line, "--id", host], None, bind=())[1]["event"], "ready")
-            return said
+            return output
 
-        init, join, invite, create = shell_lines("sudo", "blixard")
-        word = re.compile(r"sudo blixard join (blx1\w+)")
-        set_up("2", [*join[:-1], word.search(set_up("1", init))[1]])
-        self.assertRegex(typed("2", invite), word)
-        self.assertIn("scheduled", typed("1", create, "--backend", "process", "--command", "true"))
+        init, join, invite, create = shell_lines(README, "sudo", "blixard")
+        token = re.compile(r"sudo blixard join (blx1\w+)")
+        set_up("2", [*join[:-1], token.search(set_up("1", init))[1]])
+        self.assertRegex(run_on("2", invite), token)
+        self.assertIn("scheduled", run_on("1", create, "--backend", "process", "--command", "true"))
 
-    def test_the_file_says_what_flags_would(self):
-        [text] = blocks("toml")
-        config = self.folder / "blixard.toml"
-        config.write_text(text.replace("/var/lib/blixard", str(self.folder / "1")))
+    def test_the_example_configuration_starts_a_node(self):
+        [text] = blocks(INSTALL, "toml")
+        config = self.directory / "blixard.toml"
+        config.write_text(text.replace("/var/lib/blixard", str(self.directory / "1")))
         _, ready = self.start(
             ["blixard", "node", "--id", "1", "--config", str(config), "--bootstrap"], None
         )
         self.assertEqual((ready["event"], ready["id"]), ("ready", 1))
-        self.assertTrue((self.folder / "1").is_dir())
+        self.assertTrue((self.directory / "1").is_dir())
 
-    def test_certificates_are_made_and_a_node_and_a_client_use_them(self):
-        [[script, *ids]] = shell_lines("certs")
+    def test_a_node_and_a_client_use_generated_certificates(self):
+        [[script, *ids]] = shell_lines(TLS, "certs")
         subprocess.run(
-            [ROOT / script, *ids], cwd=self.folder, check=True, capture_output=True, timeout=SECONDS
+            [ROOT / script, *ids], cwd=self.directory, check=True, capture_output=True, timeout=SECONDS
         )
-        [node] = shell_lines("blixard", "node", tls=True)
-        [client] = shell_lines("blixard", "ctl", tls=True)
+        [node] = shell_lines(TLS, "blixard", "node")
+        [client] = shell_lines(TLS, "blixard", "ctl")
         _, ready = self.start(node, None, bind=())
         own = {"blixard": BIN, "10.0.0.1:7001": ready["bind"]}
         done = subprocess.run(
             [own.get(w, w) for w in client],
-            cwd=self.folder,
+            cwd=self.directory,
             text=True,
             capture_output=True,
             timeout=SECONDS,
@@ -361,26 +367,26 @@ class OneNodePerMachine(Case):
         self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_help_lists_the_flags_with_their_variables(self):
-        [line] = re.findall(r"`blixard (node --help)`", README)
-        said = subprocess.run([BIN, *line.split()], text=True, capture_output=True, check=True)
-        for words in shell_lines("blixard", "node"):
+        [line] = re.findall(r"`blixard (node --help)`", INSTALL.read_text())
+        output = subprocess.run([BIN, *line.split()], text=True, capture_output=True, check=True)
+        for words in shell_lines(INSTALL, "blixard", "node"):
             for flag in (w for w in words if w.startswith("--")):
-                self.assertIn(flag, said.stdout)
-        # --id is BLIXARD_ID, and so on: a wrong value is refused by the variable's name.
+                self.assertIn(flag, output.stdout)
+        # Each flag has a variable, such as BLIXARD_ID for --id. The error names the variable.
         wrong = subprocess.run(
             [BIN, "node"], text=True, capture_output=True, env={**os.environ, "BLIXARD_ID": "x"}
         )
         self.assertEqual(wrong.returncode, 3, wrong.stderr)
         self.assertIn("BLIXARD_ID", wrong.stderr)
 
-    def test_prometheus_takes_its_configuration_and_looks_where_a_node_serves(self):
-        [text] = blocks("yaml")
-        config = self.folder / "prometheus.yml"
+    def test_the_prometheus_example_is_valid_and_uses_the_default_address(self):
+        [text] = blocks(MONITORING, "yaml")
+        config = self.directory / "prometheus.yml"
         config.write_text(text)
         subprocess.run(["promtool", "check", "config", config], check=True, capture_output=True)
-        [target] = re.findall(r"targets: \['(.*)'\]", text)
-        said = subprocess.run([BIN, "node", "--help"], text=True, capture_output=True, check=True)
-        self.assertIn(f"[{target}]", said.stdout)
+        [target] = set(re.findall(r"targets: \['(.*)'\]", text))
+        output = subprocess.run([BIN, "node", "--help"], text=True, capture_output=True, check=True)
+        self.assertIn(f"[{target}]", output.stdout)
 
 
 if __name__ == "__main__":
