@@ -9,7 +9,7 @@
 #include <cstdio>
 #include <string>
 
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "apps/node/node.hpp"
 #include "apps/node/node_check.hpp"
 #include "apps/version.hpp"

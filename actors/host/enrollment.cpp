@@ -338,7 +338,7 @@ void host_keeper::ask_a_member() {
   q.mutable_host_certificate()->set_public_key(*key);
   pb::Answer a;
   member.submit({.kind = frame_kind::local, .body = to_slice(q), .timeout_ms = question_ms},
-                [&](const repl::reply& reply) {
+                [&](const client::reply& reply) {
                   if (reply) (void)a.ParseFromArray(reply->data(), static_cast<int>(reply->size()));
                 });
   while (member.outstanding() > 0) member.poll(static_cast<int>(question_ms));

@@ -15,7 +15,7 @@
 namespace blixard::actors {
 
 struct repl_request {
-  repl::request request;
+  client::request request;
   shell::mailbox_port::answer_fn done;
 };
 

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "apps/admin/setup.hpp"
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "apps/node/node_disk.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/net/io/socket.hpp"

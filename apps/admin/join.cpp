@@ -17,7 +17,7 @@
 #include <utility>
 
 #include "apps/admin/setup.hpp"
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "apps/node/node_disk.hpp"
 #include "messages/generation.hpp"
 #include "runtime/base/os/system.hpp"

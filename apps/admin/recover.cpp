@@ -13,7 +13,7 @@
 #include <cstdio>
 #include <future>
 
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "messages/generation.hpp"
 #include "messages/proto.hpp"
 #include "runtime/base/config/flags.hpp"
@@ -21,8 +21,8 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/unix_time.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/client/client.hpp"
 #include "runtime/consensus/member/recovery.hpp"
 #include "runtime/guard/shared/lease.hpp"
@@ -91,7 +91,7 @@ std::string why_silent(const std::string& said, const std::string& address) {
 }
 
 /// Who says hello is there, whatever it answers then: it may have too many clients.
-void take_word(const repl::reply& reply, const client::greeting& from, cluster_id ours,
+void take_word(const client::reply& reply, const client::greeting& from, cluster_id ours,
                member_word& out) {
   const auto why = reply ? std::string{} : why_silent(reply.error().message, out.node.address());
   if (from.cluster && from.cluster != ours) {
@@ -119,7 +119,7 @@ member_word probe_member(pb::Node node, cluster_id ours,
   who.mutable_cluster_status();
   client.submit(
       {.kind = frame_kind::local, .body = to_slice(who), .timeout_ms = probe_timeout_ms},
-      [&](const repl::reply& reply) { take_word(reply, client.last_greeting(), ours, out); });
+      [&](const client::reply& reply) { take_word(reply, client.last_greeting(), ours, out); });
   while (client.outstanding() > 0) client.poll(static_cast<int>(probe_timeout_ms));
   return out;
 }
@@ -156,7 +156,7 @@ std::string doubt_text(const remains& r) {
 }
 
 void tell(const remains& r, const std::vector<member_word>& others) {
-  repl::text_fields head;
+  text_fields head;
   head.add("cluster", hex_digits(r.owner.cluster.value()));
   head.add("node", to_string(r.owner.node));
   head.add("newest entry",
@@ -168,11 +168,11 @@ void tell(const remains& r, const std::vector<member_word>& others) {
            "cannot tell whether there are any");
   head.add("keys", std::to_string(r.machine.size().keys));
   std::fputs(head.str().c_str(), stdout);
-  repl::text_table table({">ID", "ADDRESS", "ANSWERS"});
+  text_table table({">ID", "ADDRESS", "ANSWERS"});
   std::size_t silent = 0;
   for (const auto& o : others)
     if (o.answers || ++silent <= shown_max)
-      table.add({std::to_string(o.node.id()), o.node.address(), repl::printable(o.says)});
+      table.add({std::to_string(o.node.id()), o.node.address(), printable(o.says)});
   if (!table.empty()) std::printf("\n%s", table.str().c_str());
 }
 
@@ -187,7 +187,7 @@ void tell(const std::vector<consensus::vm_fate>& vms) {
     ++told;
     const auto line = (v.tenant == default_tenant ? "" : v.tenant + "/") + v.name + ": " +
                       v.why_not + (v.fix.empty() ? "" : "; " + v.fix);
-    std::printf("  %s\n", repl::printable(line).c_str());
+    std::printf("  %s\n", printable(line).c_str());
   }
   if (waits > told) std::printf("  and %zu more\n", waits - told);
 }

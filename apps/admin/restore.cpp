@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "apps/admin/restore_source.hpp"
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "runtime/base/config/flags.hpp"
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"

@@ -333,7 +333,7 @@ endpoint address_of(const node_config& config) { return config.advertise.value_o
 or_error<pb::Answer> ask_once(client::options whom, frame_kind kind, const pb::Query& q) {
   client::client client{std::move(whom)};
   or_error<pb::Answer> out;
-  client.submit({.kind = kind, .body = to_slice(q)}, [&](const repl::reply& reply) {
+  client.submit({.kind = kind, .body = to_slice(q)}, [&](const client::reply& reply) {
     if (!reply)
       out = tl::unexpected(reply.error());
     else if (!out->ParseFromArray(reply->data(), static_cast<int>(reply->size())))

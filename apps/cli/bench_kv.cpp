@@ -6,14 +6,14 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
 #include "apps/cli/load.hpp"
-#include "apps/commands.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/config/flags.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/commands.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::apps {
 namespace {
@@ -151,7 +151,7 @@ void print_table(const load_options& o, const load_result& r) {
               static_cast<double>(r.operations()) / r.seconds,
               static_cast<unsigned long long>(r.operations()), r.seconds,
               static_cast<unsigned long long>(r.errors));
-  repl::text_table table({"", ">OPS", ">P50", ">P90", ">P99", ">P99.9", ">MAX"});
+  text_table table({"", ">OPS", ">P50", ">P90", ">P99", ">P99.9", ">MAX"});
   const auto add = [&table](const char* name, const histogram& h) {
     if (h.count() == 0) return;
     table.add({name, std::to_string(h.count()), format_duration_ns(h.quantile(0.5)),

@@ -5,8 +5,8 @@
 #include <cstdio>
 #include <string_view>
 
+#include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
-#include "apps/commands.hpp"
 #include "runtime/base/config/settings.hpp"
 #include "runtime/cli/core/complete.hpp"
 #include "runtime/cli/shell/driver.hpp"

@@ -178,7 +178,7 @@ tl::expected<void, error> login::keep(const login* instead_of) const {
   std::error_code told_below;
   std::filesystem::create_directories(file.parent_path().parent_path(), told_below);
   ::mkdir(file.parent_path().c_str(), 0700);
-  repl::new_file next{file.string(), 0600};
+  archive::new_file next{file.string(), 0600};
   if (auto begun = next.begin(); !begun) {
     if (begun.error().code != errc::conflict) return begun;
     return tl::unexpected(

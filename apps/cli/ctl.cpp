@@ -11,15 +11,15 @@
 #include <cstdio>
 #include <cstring>
 
+#include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
-#include "apps/commands.hpp"
 #include "runtime/base/config/flags.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/top.hpp"
 #include "runtime/cli/commands/vm/guest_output.hpp"
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/task.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/cli/shell/console.hpp"
 #include "runtime/cli/shell/driver.hpp"
 #include "runtime/cli/shell/interruption.hpp"
@@ -84,7 +84,7 @@ std::string result_text(const repl::command_result& r, const repl::invocation& i
   winsize screen{};
   if (::isatty(STDOUT_FILENO) != 1 || ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) != 0)
     return repl::render_text(r, inv, repl::any_width);
-  return repl::for_terminal(repl::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
+  return for_terminal(repl::render_text(r, inv, std::max<std::size_t>(80, screen.ws_col)));
 }
 
 /// In the place of what the terminal shows, and no more than it has room for.
@@ -92,7 +92,7 @@ void fill_screen(const repl::command_result& r, const repl::invocation& inv) {
   auto text = r.ok() ? result_text(r, inv) : repl::render_failure(r, &inv);
   if (winsize screen{};
       ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &screen) == 0 && screen.ws_row > 2 && screen.ws_col > 0)
-    text = repl::first_rows(text, screen.ws_row, screen.ws_col);
+    text = first_rows(text, screen.ws_row, screen.ws_col);
   (void)write_out("\x1b[H\x1b[2J" + text);
 }
 
@@ -105,7 +105,7 @@ int show(const repl::command_result& r, const repl::invocation* inv, bool json) 
     (void)write_out(result_text(r, *inv));
   if (!json && !r.ok()) std::fputs(repl::render_failure(r, inv).c_str(), stderr);
   if (auto errors = json ? std::string{} : repl::errors_of_guest(r); !errors.empty()) {
-    if (::isatty(STDERR_FILENO) == 1) errors = repl::for_terminal(errors);
+    if (::isatty(STDERR_FILENO) == 1) errors = for_terminal(errors);
     std::fwrite(errors.data(), 1, errors.size(), stderr);
   }
   return repl::exit_code_of(r);
@@ -113,7 +113,7 @@ int show(const repl::command_result& r, const repl::invocation* inv, bool json) 
 
 /// Asks on the terminal; what is not answered is no.
 bool confirm(const std::string& question) {
-  std::fputs(repl::for_terminal(question + " [y/N] ").c_str(), stderr);
+  std::fputs(for_terminal(question + " [y/N] ").c_str(), stderr);
   std::string answer;
   for (int c = std::getchar(); c != EOF && c != '\n'; c = std::getchar())
     answer += static_cast<char>(c);
@@ -153,7 +153,7 @@ int run_one(client::client& client, repl::invocation inv, const std::string& out
     refreshes ? fill_screen(r, shown) : (void)show(r, &shown, json);
   };
   hooks.note = [&](const std::string& text) {
-    std::fputs(repl::for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
+    std::fputs(for_terminal("note: " + shown.names().in(text) + "\n").c_str(), stderr);
   };
   if (::isatty(STDERR_FILENO) == 1) hooks.progress = shell::show_progress;
   if (::isatty(STDIN_FILENO) == 1 && ::isatty(STDERR_FILENO) == 1) hooks.confirm = confirm;

@@ -25,7 +25,7 @@ constexpr std::size_t open_outstanding_max = 4096;
 std::string key_name(std::size_t i) { return "bench/" + std::to_string(i); }
 
 /// The code of an answer, without reading the rest of it where it is good.
-errc code_of(const repl::reply& r, pb::Answer& scratch) {
+errc code_of(const client::reply& r, pb::Answer& scratch) {
   if (!r) return r.error().code;
   if (!scratch.ParseFromArray(r->data(), static_cast<int>(r->size()))) return errc::internal;
   const auto number = scratch.error();
@@ -75,7 +75,7 @@ class load {
 
   /// Made when it is due: ten thousand requests made in advance would have to come out of memory
   /// that is cold by then, which takes longer.
-  repl::request make_request(bool read) {
+  client::request make_request(bool read) {
     const auto key = key_name(random_() % options_.keys);
     if (read) {
       get_.mutable_kv_get()->set_key(key);
@@ -150,7 +150,7 @@ class load {
     flights_[slot] = {intended_ns, who, read};
     // Two words of capture: std::function keeps them without an allocation.
     client_.submit(make_request(read), who,
-                   [this, slot](const repl::reply& r) { finish(slot, r); });
+                   [this, slot](const client::reply& r) { finish(slot, r); });
   }
 
   std::uint32_t take_slot() {
@@ -170,7 +170,7 @@ class load {
     bool read = false;
   };
 
-  void finish(std::uint32_t slot, const repl::reply& r) {
+  void finish(std::uint32_t slot, const client::reply& r) {
     const auto s = flights_[slot];
     free_.push_back(slot);
     auto code = code_of(r, scratch_);

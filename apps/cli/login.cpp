@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <utility>
 
+#include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
-#include "apps/commands.hpp"
 #include "runtime/base/config/flags.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/system.hpp"

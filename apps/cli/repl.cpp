@@ -3,8 +3,8 @@
 
 #include <cstdio>
 
+#include "apps/cli/commands.hpp"
 #include "apps/cli/credentials.hpp"
-#include "apps/commands.hpp"
 #include "apps/version.hpp"
 #include "runtime/base/config/flags.hpp"
 #include "runtime/cli/core/build.hpp"

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
 

@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <string_view>
 
-#include "apps/commands.hpp"
+#include "apps/cli/commands.hpp"
 #include "apps/version.hpp"
 #include "runtime/api/openapi.hpp"
 #include "runtime/base/config/settings.hpp"

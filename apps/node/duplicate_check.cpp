@@ -32,7 +32,7 @@ std::optional<endpoint> last_address_of(node_id self, std::vector<endpoint> memb
   std::optional<endpoint> found;
   client.submit(
       {.kind = frame_kind::local, .body = question(self), .timeout_ms = 2 * lookup_timeout_ms},
-      [&](const repl::reply& reply) {
+      [&](const client::reply& reply) {
         pb::Answer a;
         if (!reply || !a.ParseFromArray(reply->data(), static_cast<int>(reply->size())) ||
             a.nodes().nodes_size() != 1)
@@ -53,7 +53,7 @@ node_id who_is_at(const endpoint& where, const asks_as& as) {
   node_id found;
   client.submit(
       {.kind = frame_kind::local, .body = question(node_id{1}), .timeout_ms = lookup_timeout_ms},
-      [](const repl::reply&) {});
+      [](const client::reply&) {});
   while (client.outstanding() > 0 && !found) {
     client.poll(static_cast<int>(lookup_timeout_ms));
     found = client.connected_node();

@@ -526,7 +526,7 @@ void node::announce() {
 int node::wait_for_stop() {
   if (config_.repl) {
     repl_ = system_->spawn<actors::repl_shell>(links_);
-    shell::mailbox_port port{[this](const repl::request& r, shell::mailbox_port::answer_fn done) {
+    shell::mailbox_port port{[this](const client::request& r, shell::mailbox_port::answer_fn done) {
       caf::anon_send(repl_, actors::repl_request{r, std::move(done)});
     }};
     shell::shell_options options;

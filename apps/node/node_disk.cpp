@@ -147,7 +147,7 @@ attempt query_members(const members& whom, frame_kind kind, const slice& body,
   attempt out;
   bool done = false;
   client.submit({.kind = kind, .body = body, .timeout_ms = timeout_ms},
-                [&](const repl::reply& reply) {
+                [&](const client::reply& reply) {
                   done = true;
                   pb::Answer a;
                   if (!reply) {

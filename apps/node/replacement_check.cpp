@@ -35,7 +35,7 @@ std::optional<pb::Answer> query_member(const endpoint& where, const asker& as,
                          .tls = as.tls}};
   std::optional<pb::Answer> out;
   client.submit({.kind = kind, .body = question, .timeout_ms = member_timeout_ms},
-                [&](const repl::reply& reply) {
+                [&](const client::reply& reply) {
                   pb::Answer a;
                   if (reply && a.ParseFromArray(reply->data(), static_cast<int>(reply->size())))
                     out = std::move(a);

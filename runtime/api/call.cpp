@@ -23,11 +23,11 @@ using repl::task;
 constexpr std::uint32_t usual_timeout_ms = 10'000;
 constexpr std::uint64_t usual_wait_ms = 60'000;
 
-bool is_for_the_log(const repl::request& r) {
+bool is_for_the_log(const client::request& r) {
   return r.kind == frame_kind::command || r.kind == frame_kind::planned;
 }
 
-repl::request trial_of(const repl::request& command) {
+client::request trial_of(const client::request& command) {
   pb::Query q;
   q.set_trial(std::string(command.body.text()));
   return repl::build::make_request(frame_kind::query, q, {.timeout_ms = command.timeout_ms});
@@ -35,7 +35,7 @@ repl::request trial_of(const repl::request& command) {
 
 class call final : public exchange {
  public:
-  call(call_plan plan, repl::port& node, client_end& client)
+  call(call_plan plan, client::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {
     const char* type = repl::is_vm_screen(*plan_.by->spec) ? "image/png" : http_file::any_type;
     if (plan_.by->has_file()) command().stream = &file_.emplace(client, plan_.body, type);
@@ -72,7 +72,7 @@ class call final : public exchange {
     pb::Query q;
     q.mutable_whoami();
     q.set_stale(true);
-    ask(repl::build::make_request(frame_kind::local, q, {}), [this](const repl::reply& answer) {
+    ask(repl::build::make_request(frame_kind::local, q, {}), [this](const client::reply& answer) {
       const auto who = result_of(answer);
       who.ok() || repl::is_from_a_witness(who) ? claim() : end(who);
     });
@@ -92,7 +92,8 @@ class call final : public exchange {
     if (waits() && command().spec->group == "disk" && !command().has("--timeout"))
       command().flags["--timeout"] = {std::to_string(usual_wait_ms) + "ms"};
     number_nodes(
-        command(), [this](const repl::request& r, repl::reply_fn done) { ask(r, std::move(done)); },
+        command(),
+        [this](const client::request& r, client::reply_fn done) { ask(r, std::move(done)); },
         [this](const tl::expected<void, error>& ok) {
           if (!ok) return end(result_of(ok.error()));
           // Who drains a node on the command line waits until it is empty, who has copies compared
@@ -124,9 +125,9 @@ class call final : public exchange {
     if (s.what == task::step::kind::finish && s.result) task_ended(std::move(*s.result));
   }
 
-  void send(const repl::request& r) {
+  void send(const client::request& r) {
     const bool is_trial = plan_.wanted.dry_run && is_for_the_log(r);
-    ask(is_trial ? trial_of(r) : r, [this, is_trial, which = sent_++](const repl::reply& answer) {
+    ask(is_trial ? trial_of(r) : r, [this, is_trial, which = sent_++](const client::reply& answer) {
       // What a command does after its entry would look at a state in which nothing has changed.
       if (is_trial && command().spec->act != repl::action::several &&
           !repl::creates_several(command()))
@@ -135,9 +136,9 @@ class call final : public exchange {
     });
   }
 
-  void ask(const repl::request& r, repl::reply_fn done) {
+  void ask(const client::request& r, client::reply_fn done) {
     const auto number = ++asked_;
-    open_[number] = node_.submit(r, [this, number, then = std::move(done)](const repl::reply& a) {
+    open_[number] = node_.submit(r, [this, number, then = std::move(done)](const client::reply& a) {
       open_.erase(number);
       then(a);
     });
@@ -212,7 +213,7 @@ class call final : public exchange {
   }
 
   call_plan plan_;
-  repl::port& node_;
+  client::port& node_;
   client_end& client_;
   bool has_begun_ = false;
   bool has_ended_ = false;
@@ -221,7 +222,7 @@ class call final : public exchange {
   std::size_t sent_ = 0;  // by work_
   std::optional<std::uint64_t> timer_ms_;
   std::uint64_t asked_ = 0;
-  std::map<std::uint64_t, repl::call_id> open_;
+  std::map<std::uint64_t, client::call_id> open_;
   std::optional<command_result> done_;  // of the command, while its VMs are waited for
   std::vector<command_result> vms_;
   std::size_t next_vm_ = 0;
@@ -230,7 +231,7 @@ class call final : public exchange {
 
 }  // namespace
 
-std::unique_ptr<exchange> make_call(call_plan plan, repl::port& node, client_end& client) {
+std::unique_ptr<exchange> make_call(call_plan plan, client::port& node, client_end& client) {
   return std::make_unique<call>(std::move(plan), node, client);
 }
 
@@ -239,7 +240,7 @@ void number_nodes(repl::invocation& command, const ask_fn& ask,
                   repl::names_from whom) {
   if (!repl::names_a_node(command)) return done({});
   ask(repl::ask_for_names(usual_timeout_ms, whom),
-      [&command, ask, done, whom](const repl::reply& r) {
+      [&command, ask, done, whom](const client::reply& r) {
         const auto known = result_of(r);
         if (whom == repl::names_from::this_node && repl::is_from_a_witness(known))
           return number_nodes(command, ask, done, repl::names_from::leader);

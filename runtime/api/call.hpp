@@ -38,12 +38,12 @@ struct call_plan {
 };
 
 /// `node` and `client` outlive it.
-[[nodiscard]] std::unique_ptr<exchange> make_call(call_plan plan, repl::port& node,
+[[nodiscard]] std::unique_ptr<exchange> make_call(call_plan plan, client::port& node,
                                                   client_end& client);
 
 /// Puts numbers in the place of the names of nodes in `command`, and then calls `done`: at once
 /// where it has none. `ask` sends a request.
-using ask_fn = std::function<void(const repl::request&, repl::reply_fn)>;
+using ask_fn = std::function<void(const client::request&, client::reply_fn)>;
 void number_nodes(repl::invocation& command, const ask_fn& ask,
                   const std::function<void(tl::expected<void, error>)>& done,
                   repl::names_from whom = repl::names_from::this_node);

@@ -288,7 +288,7 @@ void connection::begin_exchange() {
     return refuse(too_busy("this node has as many streams, consoles and transfers open as it can"));
   auto begun = with_.requests.begin(
       a.request, std::move(a.admitted), a.body,
-      [this](const auto& shown) -> repl::port& { return port_for(shown); }, *this);
+      [this](const auto& shown) -> client::port& { return port_for(shown); }, *this);
   if (!begun) return answer(begun.error());
   let_go_of_request();
   exchange_ = std::move(*begun);
@@ -311,7 +311,7 @@ std::optional<net::proof> connection::certificate() const {
 }
 
 /// A proxy sends the requests of many over one connection.
-repl::port& connection::port_for(const std::optional<net::proof>& shown) {
+client::port& connection::port_for(const std::optional<net::proof>& shown) {
   const auto token = shown ? shown->token : std::string{};
   if (!port_ || token != port_token_) port_.emplace(with_.door, remote_, shown, [this] { wake(); });
   port_token_ = token;

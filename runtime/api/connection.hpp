@@ -94,7 +94,7 @@ class connection final : net::io_handler, client_end {
   void watch();
   [[nodiscard]] bool is_exchanging() const noexcept;
   [[nodiscard]] std::optional<net::proof> certificate() const;
-  [[nodiscard]] repl::port& port_for(const std::optional<net::proof>& shown);
+  [[nodiscard]] client::port& port_for(const std::optional<net::proof>& shown);
 
   common& with_;
   net::loop& loop_;

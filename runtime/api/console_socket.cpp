@@ -22,7 +22,7 @@ constexpr std::uint64_t ping_every_ms = 20'000;  // proxies close what is silent
 
 class console_socket final : public exchange, shell::console_link::listener {
  public:
-  console_socket(repl::invocation console, http_answer accepted, repl::port& node,
+  console_socket(repl::invocation console, http_answer accepted, client::port& node,
                  client_end& client)
       : console_(std::move(console)),
         accepted_(std::move(accepted)),
@@ -51,7 +51,7 @@ class console_socket final : public exchange, shell::console_link::listener {
     if (looking_) return;
     const auto question = repl::build::vm_show(console_, {});
     if (!question) return client_.answer(failure(question.error()));
-    looking_ = node_.submit(*question, [this](const repl::reply& r) {
+    looking_ = node_.submit(*question, [this](const client::reply& r) {
       const auto vm = repl::result_of(r);
       if (!vm.ok()) return client_.answer(failure(vm.failure));
       client_.open_stream(accepted_);
@@ -115,9 +115,9 @@ class console_socket final : public exchange, shell::console_link::listener {
 
   const repl::invocation console_;
   const http_answer accepted_;
-  repl::port& node_;
+  client::port& node_;
   client_end& client_;
-  std::optional<repl::call_id> looking_;
+  std::optional<client::call_id> looking_;
   std::optional<shell::console_link> link_;  // once the socket is open
   std::uint64_t ping_at_ms_ = 0;
   bool has_ended_ = false;
@@ -126,7 +126,7 @@ class console_socket final : public exchange, shell::console_link::listener {
 }  // namespace
 
 std::unique_ptr<exchange> make_console_socket(repl::invocation console, http_answer accepted,
-                                              repl::port& node, client_end& client) {
+                                              client::port& node, client_end& client) {
   return std::make_unique<console_socket>(std::move(console), std::move(accepted), node, client);
 }
 

@@ -14,7 +14,7 @@ namespace blixard::api {
 /// `accepted`: the answer to the handshake, which is sent once the VM is known to be there.
 /// `node` and `client` outlive it.
 [[nodiscard]] std::unique_ptr<exchange> make_console_socket(repl::invocation console,
-                                                            http_answer accepted, repl::port& node,
-                                                            client_end& client);
+                                                            http_answer accepted,
+                                                            client::port& node, client_end& client);
 
 }  // namespace blixard::api

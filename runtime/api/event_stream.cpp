@@ -19,7 +19,7 @@ constexpr std::uint32_t page_events = 256;  // with the rest of the last entry
 
 class event_stream final : public exchange {
  public:
-  event_stream(event_plan plan, repl::port& node, client_end& client)
+  event_stream(event_plan plan, client::port& node, client_end& client)
       : plan_(std::move(plan)), node_(node), client_(client) {}
   ~event_stream() override {
     if (asking_) node_.cancel(*asking_);
@@ -28,7 +28,7 @@ class event_stream final : public exchange {
   void turn() override {
     if (!std::exchange(has_begun_, true))
       return number_nodes(
-          plan_.list, [this](const auto& r, repl::reply_fn done) { ask(r, std::move(done)); },
+          plan_.list, [this](const auto& r, client::reply_fn done) { ask(r, std::move(done)); },
           [this](const tl::expected<void, error>& ok) { ok ? begin() : fail(ok.error()); });
     if (!asking_ && client_.unsent() == 0 && client_.now().mono_ms >= ask_at_ms_) ask_for_events();
   }
@@ -45,8 +45,8 @@ class event_stream final : public exchange {
     ask_for_events();
   }
 
-  void ask(const repl::request& r, repl::reply_fn done) {
-    asking_ = node_.submit(r, [this, then = std::move(done)](const repl::reply& answer) {
+  void ask(const client::request& r, client::reply_fn done) {
+    asking_ = node_.submit(r, [this, then = std::move(done)](const client::reply& answer) {
       asking_.reset();
       then(answer);
     });
@@ -55,7 +55,7 @@ class event_stream final : public exchange {
   void ask_for_events() {
     ask(repl::build::make_request(question_.stale() ? frame_kind::local : frame_kind::query,
                                   question_, {}),
-        [this](const repl::reply& r) { take(repl::result_of(r)); });
+        [this](const client::reply& r) { take(repl::result_of(r)); });
   }
 
   void take(const repl::command_result& r) {
@@ -121,11 +121,11 @@ class event_stream final : public exchange {
   }
 
   event_plan plan_;
-  repl::port& node_;
+  client::port& node_;
   client_end& client_;
   pb::Query question_;
   node_id self_;
-  std::optional<repl::call_id> asking_;
+  std::optional<client::call_id> asking_;
   std::uint64_t ask_at_ms_ = 0;
   bool has_begun_ = false;
   bool is_open_ = false;
@@ -133,7 +133,8 @@ class event_stream final : public exchange {
 
 }  // namespace
 
-std::unique_ptr<exchange> make_event_stream(event_plan plan, repl::port& node, client_end& client) {
+std::unique_ptr<exchange> make_event_stream(event_plan plan, client::port& node,
+                                            client_end& client) {
   return std::make_unique<event_stream>(std::move(plan), node, client);
 }
 

@@ -23,7 +23,7 @@ struct event_plan {
 };
 
 /// `node` and `client` outlive it.
-[[nodiscard]] std::unique_ptr<exchange> make_event_stream(event_plan plan, repl::port& node,
+[[nodiscard]] std::unique_ptr<exchange> make_event_stream(event_plan plan, client::port& node,
                                                           client_end& client);
 
 }  // namespace blixard::api

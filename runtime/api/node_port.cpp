@@ -10,11 +10,11 @@ namespace blixard::api {
 /// The server's side: its thread only.
 struct node_port::calls {
   struct open_call {
-    repl::reply_fn done;
+    client::reply_fn done;
     std::uint64_t given_up_ns = 0;
   };
 
-  void end(repl::call_id id, const repl::reply& r) {
+  void end(client::call_id id, const client::reply& r) {
     const auto found = open.extract(id);
     if (found.empty()) return;  // cancelled
     found.mapped().done(r);
@@ -31,15 +31,15 @@ struct node_port::calls {
   }
 
   void end_all_until(std::uint64_t time_ns, const error& why) {
-    std::vector<repl::call_id> late;
+    std::vector<client::call_id> late;
     for (const auto& [id, one] : open)
       if (one.given_up_ns <= time_ns) late.push_back(id);
     for (const auto id : late) end(id, tl::unexpected(why));
   }
 
   std::function<void()> on_answered;
-  std::map<repl::call_id, open_call> open;
-  repl::call_id last = 0;
+  std::map<client::call_id, open_call> open;
+  client::call_id last = 0;
 };
 
 /// The node's side: the I/O loop's thread only. It connects with the first request, and again after
@@ -107,7 +107,7 @@ node_port::~node_port() {
   if (calls_->last != 0) door_.of_io.post([to = link_] { to->close(); });
 }
 
-repl::call_id node_port::submit(const repl::request& r, repl::reply_fn done) {
+client::call_id node_port::submit(const client::request& r, client::reply_fn done) {
   constexpr std::uint64_t grace_ms = 1000;  // the router answers at the deadline, by its ticks
   const auto id = ++calls_->last;
   calls_->open[id] = {std::move(done), door_.own.now_ns() + (r.timeout_ms + grace_ms) * 1'000'000};
@@ -117,7 +117,7 @@ repl::call_id node_port::submit(const repl::request& r, repl::reply_fn done) {
   return id;
 }
 
-void node_port::cancel(repl::call_id id) { calls_->open.erase(id); }
+void node_port::cancel(client::call_id id) { calls_->open.erase(id); }
 
 void node_port::process() {
   if (calls_->open.empty()) return;

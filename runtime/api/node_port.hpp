@@ -31,7 +31,7 @@ struct node_door {
 };
 
 /// Lives on the server's loop, which calls what is done: it needs no polling.
-class node_port final : public repl::port {
+class node_port final : public client::port {
  public:
   /// `on_answered`: after each `done`.
   node_port(node_door& door, const net::address& remote, const std::optional<net::proof>& shown,
@@ -40,8 +40,8 @@ class node_port final : public repl::port {
   node_port(const node_port&) = delete;
   node_port& operator=(const node_port&) = delete;
 
-  repl::call_id submit(const repl::request& r, repl::reply_fn done) override;
-  void cancel(repl::call_id id) override;
+  client::call_id submit(const client::request& r, client::reply_fn done) override;
+  void cancel(client::call_id id) override;
   [[nodiscard]] int wait_fd() const override { return -1; }
   [[nodiscard]] int wait_ms() const override { return -1; }
   /// Ends what the node should have answered long ago: its loop hangs.

@@ -353,7 +353,7 @@ tl::expected<const route*, error> find_route(std::string_view path, std::string_
   std::vector<std::string> paths(all.size());
   std::ranges::transform(all, paths.begin(), &route::path);
   const auto hint = path.size() < 64 ? did_you_mean(path, paths) : "";
-  return refuse("there is no " + repl::build::shown(path),
+  return refuse("there is no " + excerpt(path),
                 hint.empty() ? "/v1/openapi.json lists all paths" : hint, errc::not_found);
 }
 

@@ -15,7 +15,7 @@ namespace {
 
 class screen_socket final : public exchange {
  public:
-  screen_socket(pb::ScreenCall vm, http_answer accepted, repl::port& node, client_end& client)
+  screen_socket(pb::ScreenCall vm, http_answer accepted, client::port& node, client_end& client)
       : accepted_(std::move(accepted)), node_(node), client_(client), link_(node, std::move(vm)) {}
   ~screen_socket() override {
     if (link_.was_opened() || !link_.end()) node_.cancel(node_.submit(link_.last_words(), {}));
@@ -97,7 +97,7 @@ class screen_socket final : public exchange {
   }
 
   const http_answer accepted_;
-  repl::port& node_;
+  client::port& node_;
   client_end& client_;
   shell::screen_link link_;
   std::uint64_t ping_at_ms_ = 0;
@@ -109,7 +109,7 @@ class screen_socket final : public exchange {
 }  // namespace
 
 std::unique_ptr<exchange> make_screen_socket(pb::ScreenCall vm, http_answer accepted,
-                                             repl::port& node, client_end& client) {
+                                             client::port& node, client_end& client) {
   return std::make_unique<screen_socket>(std::move(vm), std::move(accepted), node, client);
 }
 

@@ -14,6 +14,6 @@ namespace blixard::api {
 /// `accepted`: the answer to the handshake, which is sent once the VM's node has taken the viewer.
 /// `node` and `client` outlive it.
 [[nodiscard]] std::unique_ptr<exchange> make_screen_socket(pb::ScreenCall vm, http_answer accepted,
-                                                           repl::port& node, client_end& client);
+                                                           client::port& node, client_end& client);
 
 }  // namespace blixard::api

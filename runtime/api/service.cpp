@@ -160,7 +160,8 @@ service::begun service::begin(const http_request& request, admitted a, std::stri
 }
 
 service::begun service::begin_command(const http_request& request, const admitted& a,
-                                      std::string_view body, repl::port& node, client_end& client) {
+                                      std::string_view body, client::port& node,
+                                      client_end& client) {
   const auto& by = *a.by;
   auto wanted =
       by.reads || a.uploads() ? order_in_query(by, request.query) : order_in_body(by, body);
@@ -202,7 +203,7 @@ service::begun service::begin_command(const http_request& request, const admitte
 }
 
 service::begun service::begin_stream(const http_request& request, const route& by, order wanted,
-                                     repl::port& node, client_end& client) const {
+                                     client::port& node, client_end& client) const {
   if (by.is == route::kind::download) return make_backup_download(node, client);
   if (by.is == route::kind::upload)
     return make_image_upload(

@@ -37,7 +37,7 @@ class service {
     [[nodiscard]] bool uploads() const { return by->is == route::kind::upload; }
   };
   /// The node, as who has shown that reaches it. The port outlives the exchange.
-  using port_fn = std::function<repl::port&(const std::optional<net::proof>&)>;
+  using port_fn = std::function<client::port&(const std::optional<net::proof>&)>;
 
   /// `leader`: as this node knows it.
   service(page_files files, std::string version, std::function<node_id()> leader);
@@ -54,9 +54,9 @@ class service {
  private:
   using begun = tl::expected<std::unique_ptr<exchange>, http_answer>;
   [[nodiscard]] begun begin_command(const http_request& request, const admitted& a,
-                                    std::string_view body, repl::port& node, client_end& client);
+                                    std::string_view body, client::port& node, client_end& client);
   [[nodiscard]] begun begin_stream(const http_request& request, const route& by, order wanted,
-                                   repl::port& node, client_end& client) const;
+                                   client::port& node, client_end& client) const;
   [[nodiscard]] const std::string& description();
 
   const page_files files_;

@@ -25,7 +25,7 @@ constexpr int piece_tries_max = 30;
 /// An exchange that has one request to the node under way at most.
 class transfer : public exchange {
  public:
-  transfer(repl::port& node, client_end& client) : node_(node), client_(client) {}
+  transfer(client::port& node, client_end& client) : node_(node), client_(client) {}
   ~transfer() override {
     if (asking_) node_.cancel(*asking_);
   }
@@ -33,27 +33,27 @@ class transfer : public exchange {
  protected:
   [[nodiscard]] bool is_asking() const noexcept { return asking_.has_value(); }
   [[nodiscard]] client_end& other_end() const noexcept { return client_; }
-  void ask(const repl::request& r) {
-    asking_ = node_.submit(r, [this](const repl::reply& answer) {
+  void ask(const client::request& r) {
+    asking_ = node_.submit(r, [this](const client::reply& answer) {
       asking_.reset();
       take(answer);
     });
   }
   void ask_cluster(const pb::Query& q) { ask(repl::build::make_request(frame_kind::query, q, {})); }
   /// Nobody waits for the answer.
-  void tell(const repl::request& r) { node_.cancel(node_.submit(r, {})); }
+  void tell(const client::request& r) { node_.cancel(node_.submit(r, {})); }
 
  private:
-  virtual void take(const repl::reply& answer) = 0;
+  virtual void take(const client::reply& answer) = 0;
 
-  repl::port& node_;
+  client::port& node_;
   client_end& client_;
-  std::optional<repl::call_id> asking_;
+  std::optional<client::call_id> asking_;
 };
 
 class image_upload final : public transfer {
  public:
-  image_upload(upload_plan plan, repl::port& node, client_end& client)
+  image_upload(upload_plan plan, client::port& node, client_end& client)
       : transfer(node, client),
         plan_(std::move(plan)),
         job_("image " + plan_.wanted.command.args[0], piece_timeout_ms) {}
@@ -95,7 +95,7 @@ class image_upload final : public transfer {
     ask_cluster(q);
   }
 
-  void take(const repl::reply& answer) override {
+  void take(const client::reply& answer) override {
     if (doing_ == work::job) {
       const auto next = job_.on_reply(answer);
       if (next) return go_on(*next);
@@ -201,7 +201,7 @@ class backup_download final : public transfer {
   }
 
  private:
-  void take(const repl::reply& answer) override {
+  void take(const client::reply& answer) override {
     auto got = repl::result_of(answer);
     if (got.ok() &&
         (got.answer->backup().offset() != bytes_ || got.answer->backup().data().empty()))
@@ -225,12 +225,12 @@ class backup_download final : public transfer {
 
 }  // namespace
 
-std::unique_ptr<exchange> make_image_upload(upload_plan plan, repl::port& node,
+std::unique_ptr<exchange> make_image_upload(upload_plan plan, client::port& node,
                                             client_end& client) {
   return std::make_unique<image_upload>(std::move(plan), node, client);
 }
 
-std::unique_ptr<exchange> make_backup_download(repl::port& node, client_end& client) {
+std::unique_ptr<exchange> make_backup_download(client::port& node, client_end& client) {
   return std::make_unique<backup_download>(node, client);
 }
 

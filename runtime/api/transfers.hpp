@@ -21,11 +21,12 @@ struct upload_plan {
 };
 
 /// `image add` of the request's body. `node` and `client` outlive it.
-[[nodiscard]] std::unique_ptr<exchange> make_image_upload(upload_plan plan, repl::port& node,
+[[nodiscard]] std::unique_ptr<exchange> make_image_upload(upload_plan plan, client::port& node,
                                                           client_end& client);
 
 /// `cluster backup` into the answer's body. That comes in chunks, and lacks the last one if the
 /// backup breaks off: no client takes a part for the whole.
-[[nodiscard]] std::unique_ptr<exchange> make_backup_download(repl::port& node, client_end& client);
+[[nodiscard]] std::unique_ptr<exchange> make_backup_download(client::port& node,
+                                                             client_end& client);
 
 }  // namespace blixard::api

@@ -1,10 +1,10 @@
 // What came of a command, for people: short, aligned, in units; what is wrong stands where it is
 // seen. What each kind of answer looks like is its noun's (resource.hpp).
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/resource.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

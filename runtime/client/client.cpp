@@ -38,10 +38,10 @@ constexpr std::size_t rounds_max = 12;   // that double the patience: more than 
 constexpr std::uint64_t slot_bits = 24;  // of a call id: which slot; the rest counts its uses
 
 struct slot {
-  repl::call_id id = 0;  // 0: free
+  call_id id = 0;  // 0: free
   std::uint64_t uses = 0;
-  repl::request request;
-  repl::reply_fn done;
+  request request;
+  reply_fn done;
   std::size_t lane = 0;
   std::uint64_t deadline_ns = never;
   bool is_own = false;               // the client itself asks
@@ -68,7 +68,7 @@ struct link {
   std::uint64_t heard_ns = 0;   // when something came in, or the first of it was sent
   std::uint64_t pinged_ns = 0;  // 0: not since then
   std::uint64_t ask_ns = 0;     // when to ask others who leads, once it hangs
-  repl::call_id question = 0;   // that is open; 0: none
+  call_id question = 0;         // that is open; 0: none
 };
 
 /// A node that stops did nothing with the request. An answer that is an error begins with its code.
@@ -86,7 +86,7 @@ struct route {
   std::size_t rounds = 0;             // before this one, in which nobody was reached
   bool silent = false;                // in this round, an address gave no answer: it may yet
   std::uint64_t deadline_ns = never;  // of the connect and the hello
-  std::deque<repl::call_id> waiting;  // not in the stream yet
+  std::deque<call_id> waiting;        // not in the stream yet
   std::string failures;               // of this round, for the message
   std::string failures_before;        // of the round before
   error refusal{.code = errc::ok};    // of this round, because of TLS; ok: there is none
@@ -112,7 +112,7 @@ class client::impl {
   impl(const impl&) = delete;
   impl& operator=(const impl&) = delete;
 
-  repl::call_id submit(const repl::request& r, std::size_t lane, repl::reply_fn done) {
+  call_id submit(const request& r, std::size_t lane, reply_fn done) {
     const auto index = take_slot();
     auto& s = slots_[index];
     s.id = ++s.uses << slot_bits | index;
@@ -132,7 +132,7 @@ class client::impl {
     return s.id;
   }
 
-  void cancel(repl::call_id id) {
+  void cancel(call_id id) {
     if (auto* s = find(id)) free_slot(*s);
   }
 
@@ -202,13 +202,13 @@ class client::impl {
     return index;
   }
 
-  slot* find(repl::call_id id) {
+  slot* find(call_id id) {
     const auto index = id & ((std::uint64_t{1} << slot_bits) - 1);
     if (id == 0 || index >= slots_.size() || slots_[index].id != id) return nullptr;
     return &slots_[index];
   }
 
-  repl::reply_fn free_slot(slot& s) {
+  reply_fn free_slot(slot& s) {
     free_.push_back(s.id & ((std::uint64_t{1} << slot_bits) - 1));
     take_back(s);
     s.id = 0;
@@ -424,7 +424,7 @@ class client::impl {
       if (lane.wants_flush())
         if (auto ok = lane.flush(); !ok) lose(r.link, ok.error());
     }
-    std::erase_if(r.waiting, [this](repl::call_id id) { return find(id) == nullptr; });
+    std::erase_if(r.waiting, [this](call_id id) { return find(id) == nullptr; });
     if (lane.state() == lane_state::idle && !r.waiting.empty()) connect(i);
   }
 
@@ -508,7 +508,7 @@ class client::impl {
                                  .body = slice::copy_of(bytes),
                                  .target = {},
                                  .timeout_ms = who_leads_timeout_ms},
-                                links_[i].lane, [this, i](const repl::reply& r) {
+                                links_[i].lane, [this, i](const reply& r) {
                                   pb::Answer a;
                                   const bool ok =
                                       r && a.ParseFromArray(r->data(), static_cast<int>(r->size()));
@@ -598,7 +598,7 @@ class client::impl {
   }
 
   struct finished {
-    repl::reply_fn done;
+    reply_fn done;
     error why;
   };
 
@@ -624,13 +624,13 @@ class client::impl {
 client::client(options how) : impl_(std::make_unique<impl>(std::move(how))) {}
 client::~client() = default;
 
-repl::call_id client::submit(const repl::request& r, repl::reply_fn done) {
+call_id client::submit(const request& r, reply_fn done) {
   return impl_->submit(r, 0, std::move(done));
 }
-repl::call_id client::submit(const repl::request& r, std::size_t lane, repl::reply_fn done) {
+call_id client::submit(const request& r, std::size_t lane, reply_fn done) {
   return impl_->submit(r, lane, std::move(done));
 }
-void client::cancel(repl::call_id id) { impl_->cancel(id); }
+void client::cancel(call_id id) { impl_->cancel(id); }
 int client::wait_fd() const { return impl_->epoll_fd(); }
 int client::wait_ms() const { return impl_->wait_ms(); }
 void client::process() { impl_->process(0); }

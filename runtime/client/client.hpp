@@ -72,7 +72,7 @@ struct options {
 /// Why an address was given up where nothing came back: nobody can tell what is there.
 inline constexpr const char* no_answer = "no answer in time";
 
-class client final : public repl::port {
+class client final : public port {
  public:
   explicit client(options how);
   ~client() override;
@@ -80,10 +80,10 @@ class client final : public repl::port {
   client& operator=(const client&) = delete;
 
   /// On lane 0.
-  repl::call_id submit(const repl::request& r, repl::reply_fn done) override;
+  call_id submit(const request& r, reply_fn done) override;
   /// On a given lane (modulo their number).
-  repl::call_id submit(const repl::request& r, std::size_t lane, repl::reply_fn done);
-  void cancel(repl::call_id id) override;
+  call_id submit(const request& r, std::size_t lane, reply_fn done);
+  void cancel(call_id id) override;
   [[nodiscard]] int wait_fd() const override;
   [[nodiscard]] int wait_ms() const override;
   void process() override;

@@ -21,7 +21,7 @@
 #include "messages/errc.hpp"
 #include "messages/frame.hpp"
 
-namespace blixard::repl {
+namespace blixard::client {
 
 /// One request as it goes on the wire: the body is encoded (pb::Command, pb::Query or
 /// pb::AdminRequest, by kind) and is never encoded again.
@@ -59,4 +59,4 @@ class port {
   virtual void process() = 0;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard::client

@@ -64,11 +64,11 @@ class transfer {
                     .body = to_slice(q),
                     .target = {},
                     .timeout_ms = piece_timeout_ms},
-                   [this, at = next_, length](const repl::reply& r) { take(r, at, length); });
+                   [this, at = next_, length](const client::reply& r) { take(r, at, length); });
     next_ += length;
   }
 
-  void take(const repl::reply& r, std::uint64_t at, std::uint64_t length) {
+  void take(const client::reply& r, std::uint64_t at, std::uint64_t length) {
     if (!r) return fail(r.error());
     const auto piece = piece_in(*r);
     if (!piece) return fail(error_in(*r));

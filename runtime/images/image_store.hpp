@@ -1,6 +1,6 @@
 // The images of a node: their files, who else has them, and the disks that are made of them.
 //
-//   actors/images ─► answer(): pieces for other nodes, uploads and jobs of clients
+//   actors/host/images.hpp ─► answer(): pieces for other nodes, uploads and jobs of clients
 //                 ─► learn(): what the cluster knows ─► fetch what should be here, report, forget
 //   supervisor    ─► make_disks() ─► (fetch) ─► copy, or convert ─► images/disk-UUID
 //

@@ -133,7 +133,7 @@ class jobs::fetching {
   const std::string tenant_;
   backup_target target_;
   pb::StoredBackup backup_;
-  repl::manifest manifest_;
+  archive::manifest manifest_;
   pb::BackupReturn return_;
   std::vector<std::string> paths_;  // of its disks here, as the manifest has them
   bool is_bad_ = false;
@@ -249,7 +249,7 @@ checked jobs::fetching::read_manifest() {
                       return goes_on();
                     }).read(backup_.id(), backups::manifest_file);
   if (!text) return failed(text.error());
-  auto parsed = repl::parse_manifest(*text, backups::disk_file({}));
+  auto parsed = archive::parse_manifest(*text, backups::disk_file({}));
   if (!parsed) return bad("the backup is damaged: " + parsed.error().message);
   manifest_ = std::move(*parsed);
   if (manifest_.spec.name() != wanted_.vm())
@@ -258,12 +258,12 @@ checked jobs::fetching::read_manifest() {
 
   auto wishes = wanted_.restore();
   if (wanted_.has_test()) wishes.set_name(vm_of_test(task()));
-  auto create = repl::vm_of(manifest_, wishes);
+  auto create = archive::vm_of(manifest_, wishes);
   if (!create) return tl::unexpected(create.error());
   create->set_uuid(drawn_id());
   create->set_disk_id(drawn_id());
   if (wanted_.has_test()) create->mutable_restored()->mutable_test();
-  *return_.mutable_image() = repl::image_of(manifest_, {}, create->spec().name());
+  *return_.mutable_image() = archive::image_of(manifest_, {}, create->spec().name());
   *return_.mutable_create() = std::move(*create);
   return_.set_task(task());
   return_.set_of(wanted_.vm());
@@ -278,7 +278,7 @@ checked jobs::fetching::check_vm() {
   auto is = propose(std::move(c));
   if (is) {
     if (!wanted_.has_test())
-      add_note(repl::what_differs(manifest_, return_.create(), return_.image(), &is->vm()));
+      add_note(archive::what_differs(manifest_, return_.create(), return_.image(), &is->vm()));
     return {};
   }
   auto& why = is.error();

@@ -11,13 +11,13 @@ namespace blixard::fuzz {
 namespace {
 
 // Refuses everything, when asked to.
-class refusing_port final : public repl::port {
+class refusing_port final : public client::port {
  public:
-  repl::call_id submit(const repl::request&, repl::reply_fn done) override {
+  client::call_id submit(const client::request&, client::reply_fn done) override {
     calls_.push_back({++last_, std::move(done)});
     return last_;
   }
-  void cancel(repl::call_id id) override {
+  void cancel(client::call_id id) override {
     std::erase_if(calls_, [id](const call& c) { return c.id == id; });
   }
   [[nodiscard]] int wait_fd() const override { return -1; }
@@ -32,11 +32,11 @@ class refusing_port final : public repl::port {
 
  private:
   struct call {
-    repl::call_id id = 0;
-    repl::reply_fn done;
+    client::call_id id = 0;
+    client::reply_fn done;
   };
   std::deque<call> calls_;
-  repl::call_id last_ = 0;
+  client::call_id last_ = 0;
 };
 
 }  // namespace

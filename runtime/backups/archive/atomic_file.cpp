@@ -11,7 +11,7 @@
 
 #include "runtime/base/os/system.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 namespace {
 
 tl::unexpected<error> file_error(const char* what, const std::string& path) {
@@ -96,4 +96,4 @@ void remove_abandoned(const std::string& folder,
   }
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

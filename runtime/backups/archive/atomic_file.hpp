@@ -15,7 +15,7 @@
 #include "messages/errc.hpp"
 #include "messages/unique_fd.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 
 class new_file {
  public:
@@ -58,4 +58,4 @@ class new_file {
 void remove_abandoned(const std::string& folder,
                       const std::function<bool(const std::string& name)>& ours);
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

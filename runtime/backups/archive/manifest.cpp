@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
+#include <nlohmann/json.hpp>
 
 #include "messages/domain/firmware.hpp"
 #include "messages/uuid.hpp"
@@ -16,14 +17,12 @@
 #include "runtime/base/text/json_depth.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/core/build_helpers.hpp"
-#include "runtime/cli/core/resource.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 namespace {
 
-using build::refuse;
 namespace fs = std::filesystem;
+using json = nlohmann::ordered_json;
 
 std::string in_folder_of(const std::string& file, const std::string& name) {
   return (fs::path(file).parent_path() / name).string();
@@ -113,14 +112,14 @@ pb::Restored machine_in(const unordered& j) {
 // ---------------------------------------------------------------- the files
 
 /// A backup of the first releases may have lost a disk to another VM's.
-build::checked check_file_name(const manifest::file& f) {
+tl::expected<void, error> check_file_name(const manifest::file& f) {
   if (f.id != 0 || f.disk.empty() || ::access(manifest_of(f.path).c_str(), F_OK) != 0) return {};
-  return refuse(
+  return unusable_backup(
       f.path + " held disk '" + f.disk + "', but the backup of another VM has overwritten it",
       "`image add NAME FILE` imports only the VM's own disk", errc::conflict);
 }
 
-build::checked check_file(const manifest::file& f) {
+tl::expected<void, error> check_file(const manifest::file& f) {
   struct stat info {};
   if (::stat(f.path.c_str(), &info) != 0) return tl::unexpected(system_error(f.path));
   const auto first = S_ISREG(info.st_mode) ? read_file(f.path, qcow2_head::bytes)
@@ -128,18 +127,20 @@ build::checked check_file(const manifest::file& f) {
   if (!first) return tl::unexpected(first.error());
   const auto head = qcow2_head_of(*first);
   if (!head)
-    return refuse(f.path + " is not a disk backup",
-                  "`backup create VM FILE` makes one; `image add NAME FILE` takes other disks");
+    return unusable_backup(
+        f.path + " is not a disk backup",
+        "`backup create VM FILE` makes one; `image add NAME FILE` takes other disks");
   if (f.id != head->id || (f.disk_bytes != 0 && f.disk_bytes != head->disk_bytes))
-    return refuse(f.path + " and its manifest belong to different backups",
-                  "the two were made, or copied, at different times: use files of the same "
-                  "backup",
-                  errc::conflict);
+    return unusable_backup(
+        f.path + " and its manifest belong to different backups",
+        "the two were made, or copied, at different times: use files of the same "
+        "backup",
+        errc::conflict);
   const auto size = static_cast<std::uint64_t>(info.st_size);
   if (f.bytes == 0 || f.bytes == size) return check_file_name(f);
-  return refuse(f.path + " has " + std::to_string(size) + " bytes, and had " +
-                    std::to_string(f.bytes) + " when it was made",
-                "it is incomplete: copy it again", errc::conflict);
+  return unusable_backup(f.path + " has " + std::to_string(size) + " bytes, and had " +
+                             std::to_string(f.bytes) + " when it was made",
+                         "it is incomplete: copy it again", errc::conflict);
 }
 
 }  // namespace
@@ -183,20 +184,20 @@ tl::expected<manifest, error> read_manifest(const std::string& path) {
 tl::expected<manifest, error> parse_manifest(std::string_view text, const std::string& path) {
   const auto j = unordered::parse(nests_too_deeply(text) ? "" : text, nullptr, false);
   if (!j.is_object() || !j.contains("spec"))
-    return refuse(manifest_of(path) + " is missing, or does not contain the VM's settings",
-                  "`image add NAME FILE` imports only the disk", errc::not_found);
+    return unusable_backup(manifest_of(path) + " is missing, or does not contain the VM's settings",
+                           "`image add NAME FILE` imports only the disk", errc::not_found);
   manifest out;
   google::protobuf::util::JsonParseOptions how;
   how.ignore_unknown_fields = true;  // of a newer program
   if (!google::protobuf::util::JsonStringToMessage(j["spec"].dump(), &out.spec, how).ok())
-    return refuse(manifest_of(path) + " does not describe a VM");
+    return unusable_backup(manifest_of(path) + " does not describe a VM");
   out.had = machine_in(j);
   out.files.push_back(file_in(j, path, {}));
   for (const auto& one : list_at(j, "attached")) {
     const auto disk = text_at(one, "name");
     const bool is_there = std::ranges::count(out.files, disk, &manifest::file::disk) != 0;
     if ((!is_dns_label(disk) && disk != firmware_disk_name) || is_there || disk == out.spec.name())
-      return refuse(manifest_of(path) + " has an invalid name for an attached disk");
+      return unusable_backup(manifest_of(path) + " has an invalid name for an attached disk");
     out.files.push_back(attached_in(one, path, disk));
   }
   return out;
@@ -218,4 +219,8 @@ void remove_files_of(const manifest& former, const manifest& now) {
   }
 }
 
-}  // namespace blixard::repl
+tl::unexpected<error> unusable_backup(std::string message, std::string_view hint) {
+  return tl::unexpected(make_error(errc::invalid_argument, std::move(message), std::string(hint)));
+}
+
+}  // namespace blixard::archive

@@ -18,7 +18,7 @@
 #include "messages/errc.hpp"
 #include "messages/schema/cluster.pb.h"
 
-namespace blixard::repl {
+namespace blixard::archive {
 
 struct manifest {
   struct file {
@@ -55,4 +55,8 @@ struct manifest {
 /// After `now` has taken the place of that one: attached disks that only the former had.
 void remove_files_of(const manifest& former, const manifest& now);
 
-}  // namespace blixard::repl
+/// Returns the invalid_argument error for a backup that cannot be used as requested.
+[[nodiscard]] tl::unexpected<error> unusable_backup(std::string message,
+                                                    std::string_view hint = {});
+
+}  // namespace blixard::archive

@@ -5,7 +5,7 @@
 
 #include "messages/check.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 namespace {
 
 constexpr std::uint64_t cluster = qcow2_file::cluster_bytes;
@@ -240,4 +240,4 @@ std::optional<qcow2_head> qcow2_head_of(std::string_view first) {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

@@ -15,7 +15,7 @@
 #include "messages/errc.hpp"
 #include "runtime/backups/archive/atomic_file.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 
 class qcow2_file {
  public:
@@ -102,4 +102,4 @@ struct qcow2_head {
 /// Nothing: it is another file.
 [[nodiscard]] std::optional<qcow2_head> qcow2_head_of(std::string_view first_bytes);
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

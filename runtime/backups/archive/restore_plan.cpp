@@ -8,19 +8,18 @@
 #include "runtime/base/text/ipv4.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
-#include "runtime/cli/core/build_helpers.hpp"
-#include "runtime/cli/core/procedure.hpp"
+#include "runtime/base/text/text_table.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 namespace {
 
 /// The addresses that somebody gives take the place of those that it had.
-build::checked take_addresses(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
+tl::expected<void, error> take_addresses(const pb::RestoreWishes& wishes, pb::VmCreate& create) {
   if (wishes.addresses().empty()) return {};
   auto& spec = *create.mutable_spec();
   if (spec.nics().empty()) spec.add_nics();
   if (wishes.addresses_size() > spec.nics_size())
-    return build::refuse("--ip is given more often than the VM has networks");
+    return unusable_backup("--ip is given more often than the VM has networks");
   for (auto& nic : *spec.mutable_nics()) nic.clear_address();
   for (int n = 0; n < wishes.addresses_size(); ++n)
     spec.mutable_nics(n)->set_address(wishes.addresses(n));
@@ -122,7 +121,8 @@ tl::expected<pb::VmCreate, error> vm_of(const manifest& m, const pb::RestoreWish
   *out.mutable_restored() = m.had;
   if (!wishes.name().empty()) spec.set_name(wishes.name());
   if (!is_dns_label(spec.name()))
-    return build::refuse(build::quoted(spec.name()) + " is not a name", label_hint(spec.name()));
+    return unusable_backup("\"" + excerpt(spec.name()) + "\" is not a name",
+                           label_hint(spec.name()));
   spec.set_desired(wishes.stopped() ? pb::DESIRED_STOPPED : pb::DESIRED_RUNNING);
   spec.mutable_placement()->clear_node();
   if (spec.placement().strategy() == pb::STRATEGY_MANUAL)
@@ -163,4 +163,4 @@ std::string what_differs(const manifest& m, const pb::VmCreate& wanted, const pb
   return note;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

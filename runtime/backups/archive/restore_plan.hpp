@@ -9,7 +9,7 @@
 #include "messages/schema/cluster.pb.h"
 #include "runtime/backups/archive/manifest.hpp"
 
-namespace blixard::repl {
+namespace blixard::archive {
 
 /// The VM that the backup is of, as it is to be now. Errors: invalid_argument.
 [[nodiscard]] tl::expected<pb::VmCreate, error> vm_of(const manifest& m,
@@ -23,4 +23,4 @@ namespace blixard::repl {
 [[nodiscard]] std::string what_differs(const manifest& m, const pb::VmCreate& wanted,
                                        const pb::Image& image, const pb::Vm* is);
 
-}  // namespace blixard::repl
+}  // namespace blixard::archive

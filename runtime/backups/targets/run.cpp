@@ -165,7 +165,7 @@ class backup_run {
       done = tl::unexpected(make_error(errc::conflict, "another VM has its name now"));
     auto vm = work_.vm;
     take_next(vm);  // what it gets with its next start
-    repl::manifest about;
+    archive::manifest about;
     about.taken_ms = backup_.taken_ms();
     about.frozen = image->source().frozen();
     about.spec = vm.spec();
@@ -175,7 +175,7 @@ class backup_run {
     for (const auto& file : image->files())
       if (done) done = add_disk(file, about);
     const auto path = files() + "/" + manifest_file;
-    return done.and_then([&] { return write_file(path, repl::text_of(about), false); })
+    return done.and_then([&] { return write_file(path, archive::text_of(about), false); })
         .and_then([&] { return set_modified(path, backup_.taken_ms()); });
   }
 
@@ -183,8 +183,8 @@ class backup_run {
     return here_.folder + "/raw-" + file.disk();
   }
 
-  checked add_disk(const pb::ImageFile& file, repl::manifest& about) {
-    repl::manifest::file entry;
+  checked add_disk(const pb::ImageFile& file, archive::manifest& about) {
+    archive::manifest::file entry;
     entry.disk = file.disk();
     entry.path = files() + "/" + disk_file(file.disk());
     entry.disk_bytes = file.disk_bytes();

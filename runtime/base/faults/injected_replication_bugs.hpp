@@ -1,5 +1,6 @@
 // Planted bugs in what decides about the copies of disks (runtime/disks/replication,
-// runtime/state/copies), for tests/sim/disks: as injected_bugs.hpp, with a list of their own.
+// runtime/state/core/replicas.hpp), for tests/sim/disks: as injected_bugs.hpp, with a list of their
+// own.
 #pragma once
 
 #include <cstdint>

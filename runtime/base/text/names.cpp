@@ -81,4 +81,16 @@ bool natural_less(std::string_view a, std::string_view b) noexcept {
   return a.empty() && b.empty() ? whole_a < whole_b : a.empty();
 }
 
+void some_names::add(const std::string& name) {
+  constexpr std::size_t shown = 5;
+  if (++count_ <= shown)
+    text_ += (count_ == 1 ? "" : ", ") + name;
+  else
+    ++more_;
+}
+
+std::string some_names::text() const {
+  return more_ == 0 ? text_ : text_ + " and " + std::to_string(more_) + " more";
+}
+
 }  // namespace blixard

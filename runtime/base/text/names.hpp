@@ -48,4 +48,17 @@ inline constexpr std::string_view default_tenant = "default";
 /// order.
 [[nodiscard]] bool natural_less(std::string_view a, std::string_view b) noexcept;
 
+/// Names for a question or a note: "a, b", or "a, b, c, d, e and 7 more".
+class some_names {
+ public:
+  void add(const std::string& name);
+  [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
+  [[nodiscard]] std::string text() const;
+
+ private:
+  std::size_t count_ = 0;
+  std::size_t more_ = 0;
+  std::string text_;
+};
+
 }  // namespace blixard

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "runtime/cli/core/text_table.hpp"
+#include "runtime/base/text/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

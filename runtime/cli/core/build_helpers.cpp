@@ -4,8 +4,8 @@
 
 #include "messages/limits.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl::build {
 namespace {
@@ -67,14 +67,7 @@ request propose(frame_kind kind, pb::Command& command, const request_context& c)
   return make_request(kind, command, c);
 }
 
-std::string shown(std::string_view text) {
-  constexpr std::size_t columns = 60;
-  const auto whole = printable(text.substr(0, 4 * columns));
-  const auto begin = first_columns(whole, columns);
-  return begin.size() == whole.size() ? whole : begin + "...";
-}
-
-std::string quoted(std::string_view text) { return "\"" + shown(text) + "\""; }
+std::string quoted(std::string_view text) { return "\"" + excerpt(text) + "\""; }
 
 std::string tenant_of(const invocation& i) {
   return i.value("--tenant").value_or(std::string{default_tenant});

@@ -8,6 +8,7 @@
 #include <tl/expected.hpp>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build.hpp"
 
 namespace blixard::repl::build {
@@ -18,9 +19,7 @@ using checked = tl::expected<void, error>;
                                            errc code = errc::invalid_argument);
 /// Adds "FLAG: " in front of what a value's parser says.
 [[nodiscard]] tl::unexpected<error> at_flag(std::string_view flag, error e);
-/// As much of `text` as a line has room for.
-[[nodiscard]] std::string shown(std::string_view text);
-/// The same in quotes.
+/// Returns excerpt(text) in quotes.
 [[nodiscard]] std::string quoted(std::string_view text);
 
 [[nodiscard]] request make_request(frame_kind kind, const google::protobuf::MessageLite& body,

@@ -22,6 +22,12 @@
 
 namespace blixard::repl {
 
+using client::call_id;
+using client::port;
+using client::reply;
+using client::reply_fn;
+using client::request;
+
 /// What completes a word; live names are asked from the node. `listed`: what `GROUP list` shows,
 /// where `choices` names the group. `name`: nothing, it is a new one. Names of VMs, of what is
 /// listed and new ones are taken in capitals, too: is_label().
@@ -143,5 +149,8 @@ struct command_spec {
 
 /// "vm stop NAME [--force] [--tenant T]".
 [[nodiscard]] std::string usage_of(const command_spec& c);
+
+/// Whether it is `event follow`, which has no end of its own.
+[[nodiscard]] bool follows_events(const invocation& inv);
 
 }  // namespace blixard::repl

@@ -7,10 +7,10 @@
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

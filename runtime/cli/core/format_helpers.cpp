@@ -2,9 +2,9 @@
 #include "runtime/cli/core/format_helpers.hpp"
 
 #include "runtime/base/text/base64.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 std::string dash_if(bool nothing, std::string text) { return nothing ? "-" : std::move(text); }

@@ -4,7 +4,6 @@
 
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/tasks.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 
 namespace blixard::repl {
@@ -175,6 +174,12 @@ std::optional<task::step> node_job::on_reply(const reply& r) {
     *answer->mutable_images()->add_items() = job.image();
   end_.answer = std::move(answer);
   return std::nullopt;
+}
+
+std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
+  const auto number = std::to_string(id);
+  return subject + " continues: `task show " + number + "` says how far it is, `task cancel " +
+         number + "` ends it";
 }
 
 }  // namespace blixard::repl

@@ -73,4 +73,7 @@ class node_job {
 /// Whether the same question may be answered in a moment.
 [[nodiscard]] bool is_passing(const command_result& r);
 
+/// For who has stopped waiting. `subject`: "the drain", "image web".
+[[nodiscard]] std::string goes_on_as_task(const std::string& subject, std::uint64_t id);
+
 }  // namespace blixard::repl

@@ -81,13 +81,12 @@ tl::expected<std::uint64_t, error> node_names::id_of(std::string_view name) cons
   if (ids.size() == 1) return ids[0];
   if (ids.size() > 1)
     return build::refuse("nodes " + std::to_string(ids[0]) + " and " + std::to_string(ids[1]) +
-                             " are both called " + build::shown(name),
+                             " are both called " + excerpt(name),
                          "name it by its number", errc::conflict);
   constexpr std::string_view usual = "node-";
   if (name.starts_with(usual))
     if (const auto id = parse_unsigned(name.substr(usual.size()))) return *id;
-  return build::refuse("there is no node " + build::shown(name), "see `node list`",
-                       errc::not_found);
+  return build::refuse("there is no node " + excerpt(name), "see `node list`", errc::not_found);
 }
 
 request ask_for_names(std::uint32_t timeout_ms, names_from whom) {

@@ -4,11 +4,11 @@
 
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/suggest.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/core/braces.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/node_job.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -335,6 +335,10 @@ tl::expected<invocation, error> parse_command(std::span<const std::string> words
   if (out) return out;
   if (auto hint = typographic_hint(words); !hint.empty()) out.error().hint = std::move(hint);
   return out;
+}
+
+bool follows_events(const invocation& inv) {
+  return inv.spec->group == "event" && inv.spec->verb == "follow";
 }
 
 }  // namespace blixard::repl

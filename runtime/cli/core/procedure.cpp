@@ -188,16 +188,4 @@ void loose_disks::add_bound(std::uint64_t node, some_names& alone, some_names& c
   }
 }
 
-void some_names::add(const std::string& name) {
-  constexpr std::size_t shown = 5;
-  if (++count_ <= shown)
-    text_ += (count_ == 1 ? "" : ", ") + name;
-  else
-    ++more_;
-}
-
-std::string some_names::text() const {
-  return more_ == 0 ? text_ : text_ + " and " + std::to_string(more_) + " more";
-}
-
 }  // namespace blixard::repl

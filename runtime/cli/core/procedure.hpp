@@ -16,6 +16,7 @@
 #include <memory>
 #include <vector>
 
+#include "runtime/base/text/names.hpp"
 #include "runtime/cli/core/task.hpp"
 
 namespace blixard::repl {
@@ -74,19 +75,6 @@ class deadline {
 
  private:
   std::uint64_t at_ms_ = 0;
-};
-
-/// Names for a question or a note: "a, b", or "a, b, c, d, e and 7 more".
-class some_names {
- public:
-  void add(const std::string& name);
-  [[nodiscard]] bool empty() const noexcept { return count_ == 0; }
-  [[nodiscard]] std::string text() const;
-
- private:
-  std::size_t count_ = 0;
-  std::size_t more_ = 0;
-  std::string text_;
 };
 
 /// A `vm list` or `node list` of all there is, page by page. A page is looked at when it comes: all
@@ -159,5 +147,9 @@ class loose_disks {
 
 /// Items that such a list keeps at most: what somebody can look at or act on.
 inline constexpr std::size_t items_max = 100'000;
+
+/// The rest of a `wait vm` that has found no such VM, as `missing` says: it may have been a job.
+[[nodiscard]] std::unique_ptr<procedure> make_job_search(const procedure_plan& plan,
+                                                         command_result missing);
 
 }  // namespace blixard::repl

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "messages/domain/vm_suspension.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

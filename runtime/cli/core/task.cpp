@@ -6,8 +6,6 @@
 #include "messages/limits.hpp"
 #include "messages/schema/cluster.pb.h"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/commands/cluster/event.hpp"
-#include "runtime/cli/commands/vm/vm_job.hpp"
 #include "runtime/cli/core/build.hpp"
 #include "runtime/cli/core/node_names.hpp"
 #include "runtime/cli/core/procedure.hpp"

@@ -10,9 +10,9 @@
 #include <utility>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/cli/shell/console_link.hpp"
 #include "runtime/cli/shell/driver.hpp"
 #include "runtime/cli/shell/raw_terminal.hpp"
@@ -21,10 +21,9 @@ namespace blixard::shell {
 namespace {
 
 namespace build = repl::build;
+using client::port;
 using repl::command_result;
-using repl::for_terminal;
 using repl::invocation;
-using repl::port;
 using repl::request_context;
 using repl::result_of;
 using repl::result_of_text;

@@ -22,7 +22,7 @@ struct console_ends {
 /// Blocks until somebody leaves (Ctrl-]), the VM is gone, or, without a terminal, until the input
 /// has ended and the VM has been silent for a second. The result has nothing to be shown but why it
 /// failed.
-[[nodiscard]] repl::command_result run_console(repl::port& p, const repl::invocation& inv,
+[[nodiscard]] repl::command_result run_console(client::port& p, const repl::invocation& inv,
                                                const console_ends& ends);
 
 /// Without what asks a terminal a question: it would answer now, and type that into a guest that

@@ -22,7 +22,7 @@ bool says_nowhere(errc code) { return code == errc::not_found || code == errc::i
 
 }  // namespace
 
-console_link::console_link(repl::port& p, const repl::invocation& console, listener& to)
+console_link::console_link(client::port& p, const repl::invocation& console, listener& to)
     : port_(p), tenant_(repl::build::tenant_of(console)), name_(console.arg(0)), to_(to) {}
 
 console_link::~console_link() {
@@ -43,7 +43,7 @@ std::uint64_t console_link::due_ms(std::uint64_t now_ms) const noexcept {
 }
 
 /// To the node that is asked, which knows the VM's; or by way of the leader, where it does not.
-repl::request console_link::make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms) {
+client::request console_link::make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms) {
   q.set_stale(!by_leader);
   return repl::build::make_request(by_leader ? frame_kind::query : frame_kind::local, q,
                                    {.timeout_ms = timeout_ms});
@@ -64,7 +64,7 @@ void console_link::ask(std::uint64_t now_ms) {
     read.set_back(shown_before);
   }
   reading_ =
-      port_.submit(make(q, read_by_leader_, news_ms + answer_ms), [this](const repl::reply& r) {
+      port_.submit(make(q, read_by_leader_, news_ms + answer_ms), [this](const client::reply& r) {
         reading_.reset();
         take(repl::result_of(r));
       });
@@ -132,7 +132,7 @@ void console_link::type(std::uint64_t now_ms) {
   if (!write_since_ms_) write_since_ms_ = now_ms;
   const bool has_time = now_ms - *write_since_ms_ < typing_ms;
   writing_ = port_.submit(make(q, write_by_leader_, answer_ms),
-                          [this, n = write.data().size(), has_time](const repl::reply& r) {
+                          [this, n = write.data().size(), has_time](const client::reply& r) {
                             writing_.reset();
                             typed(repl::result_of(r), n, has_time);
                           });

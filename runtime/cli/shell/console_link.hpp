@@ -43,7 +43,7 @@ class console_link {
   };
 
   /// `console`: the command, which names the VM.
-  console_link(repl::port& p, const repl::invocation& console, listener& to);
+  console_link(client::port& p, const repl::invocation& console, listener& to);
   ~console_link();
   console_link(const console_link&) = delete;
   console_link& operator=(const console_link&) = delete;
@@ -70,17 +70,17 @@ class console_link {
     [[nodiscard]] bool is_over(std::uint64_t now_ms) noexcept;
   };
 
-  [[nodiscard]] static repl::request make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms);
+  [[nodiscard]] static client::request make(pb::Query& q, bool by_leader, std::uint32_t timeout_ms);
   void take(const repl::command_result& r);
   void take_failure(const repl::command_result& r);
   void typed(const repl::command_result& r, std::size_t bytes, bool has_time);
 
-  repl::port& port_;
+  client::port& port_;
   const std::string tenant_;
   const std::string name_;
   listener& to_;
-  std::optional<repl::call_id> reading_;
-  std::optional<repl::call_id> writing_;
+  std::optional<client::call_id> reading_;
+  std::optional<client::call_id> writing_;
   std::optional<std::uint64_t> next_;  // offset of the next piece; none: begin with the last ones
   node_id told_by_;                    // 0: nobody has answered yet
   bool read_by_leader_ = false;

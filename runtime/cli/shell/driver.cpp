@@ -13,22 +13,21 @@
 
 #include "runtime/base/os/clocks.hpp"
 #include "runtime/base/os/unix_time.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::shell {
 namespace {
 
-using repl::call_id;
+using client::call_id;
+using client::port;
+using client::reply;
+using client::request;
 using repl::command_result;
 using repl::completes;
 using repl::completion;
-using repl::for_terminal;
 using repl::lines_of;
 using repl::names_of;
-using repl::port;
-using repl::reply;
-using repl::request;
 using repl::request_context;
 using repl::result_of;
 using repl::task;

@@ -42,19 +42,20 @@ void show_progress(const std::string& text);
 
 /// Blocks until the task is finished or interrupted; then the result is errc::cancelled (and the
 /// outcome of a request that was sent is unknown: the message says so).
-[[nodiscard]] repl::command_result run_task(repl::port& p, repl::task t, const driver_hooks& hooks);
+[[nodiscard]] repl::command_result run_task(client::port& p, repl::task t,
+                                            const driver_hooks& hooks);
 
 /// Asks once and waits, for completion and the prompt; errors as in `reply`.
-[[nodiscard]] repl::command_result ask_once(repl::port& p, const repl::request& r);
+[[nodiscard]] repl::command_result ask_once(client::port& p, const client::request& r);
 
 /// Lets a command speak of nodes as people do. Numbers take the place of names that stand in it:
 /// errors as repl::node_names::id_of, or that nobody could be asked.
-[[nodiscard]] tl::expected<void, error> number_nodes(repl::port& p, repl::invocation& inv);
+[[nodiscard]] tl::expected<void, error> number_nodes(client::port& p, repl::invocation& inv);
 /// What is told of nodes is told by their names, where `p` knows them.
-void name_nodes(repl::port& p, const repl::command_result& r, repl::invocation& inv);
+void name_nodes(client::port& p, const repl::command_result& r, repl::invocation& inv);
 
 /// The names on a node that may stand where the word is: of VMs, nodes, keys, or what a noun lists.
-[[nodiscard]] std::vector<std::string> ask_names(repl::port& p, const repl::completion& wanted,
+[[nodiscard]] std::vector<std::string> ask_names(client::port& p, const repl::completion& wanted,
                                                  std::uint32_t timeout_ms);
 
 }  // namespace blixard::shell

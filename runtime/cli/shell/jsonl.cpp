@@ -14,6 +14,8 @@
 
 namespace blixard::shell {
 
+using client::port;
+using client::reply;
 using repl::action;
 using repl::asker;
 using repl::command_result;
@@ -21,9 +23,7 @@ using repl::ctl_exit_code;
 using repl::invocation;
 using repl::operation_id;
 using repl::parse_command;
-using repl::port;
 using repl::render_json;
-using repl::reply;
 using repl::result_of;
 using repl::split_words;
 using repl::task;

@@ -40,7 +40,7 @@ class jsonl_session {
   using emit_fn = std::function<void(const std::string& line)>;  // without the line end
 
   /// `p` and `emit` must outlive the session; `emit` is called from all members.
-  jsonl_session(repl::port& p, jsonl_options options, emit_fn emit);
+  jsonl_session(client::port& p, jsonl_options options, emit_fn emit);
   ~jsonl_session();
   jsonl_session(const jsonl_session&) = delete;
   jsonl_session& operator=(const jsonl_session&) = delete;
@@ -81,7 +81,7 @@ class jsonl_session {
   [[nodiscard]] bool is_next_due() const;
   void start_next_plain(repl::task_clock now);
 
-  repl::port& port_;
+  client::port& port_;
   jsonl_options options_;
   emit_fn emit_;
   std::string input_;

@@ -15,9 +15,9 @@
 namespace blixard::shell {
 namespace {
 
-using repl::call_id;
-using repl::reply_fn;
-using repl::request;
+using client::call_id;
+using client::reply_fn;
+using client::request;
 
 /// Time the node gets beyond a request's timeout to answer it itself.
 constexpr std::uint64_t grace_ms = 50;

@@ -15,21 +15,21 @@
 
 namespace blixard::shell {
 
-class mailbox_port final : public repl::port {
+class mailbox_port final : public client::port {
  public:
   /// An owned reply: the encoded pb::Answer, or an error. May be called on any thread, once, also
   /// after the port is gone (then it does nothing).
   using answer_fn = std::function<void(tl::expected<slice, error>)>;
   /// Hands a request to the node. Called on the shell's thread; must not block.
-  using send_fn = std::function<void(const repl::request&, answer_fn)>;
+  using send_fn = std::function<void(const client::request&, answer_fn)>;
 
   explicit mailbox_port(send_fn send);
   ~mailbox_port() override;
   mailbox_port(const mailbox_port&) = delete;
   mailbox_port& operator=(const mailbox_port&) = delete;
 
-  repl::call_id submit(const repl::request& r, repl::reply_fn done) override;
-  void cancel(repl::call_id id) override;
+  client::call_id submit(const client::request& r, client::reply_fn done) override;
+  void cancel(client::call_id id) override;
   [[nodiscard]] int wait_fd() const override;
   [[nodiscard]] int wait_ms() const override;
   void process() override;

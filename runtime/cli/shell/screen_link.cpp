@@ -27,7 +27,7 @@ bool may_pass(errc code) {
 
 }  // namespace
 
-screen_link::screen_link(repl::port& p, pb::ScreenCall vm) : port_(p), vm_(std::move(vm)) {
+screen_link::screen_link(client::port& p, pb::ScreenCall vm) : port_(p), vm_(std::move(vm)) {
   vm_.set_id(random_bits() | 1U);
 }
 
@@ -73,13 +73,13 @@ bool screen_link::is_due(lane& l, std::uint64_t now_ms) {
   return !end_ && !l.asked && now_ms >= l.not_before_ms;
 }
 
-repl::request screen_link::last_words() const {
+client::request screen_link::last_words() const {
   auto call = vm_;
   call.set_step(pb::ScreenCall::CLOSE);
   return make(call, reading_.by_leader);
 }
 
-repl::request screen_link::make(const pb::ScreenCall& call, bool by_leader) const {
+client::request screen_link::make(const pb::ScreenCall& call, bool by_leader) const {
   pb::Query q;
   *q.mutable_screen() = call;
   q.set_stale(!by_leader);
@@ -89,7 +89,7 @@ repl::request screen_link::make(const pb::ScreenCall& call, bool by_leader) cons
 }
 
 void screen_link::ask(lane& l, const pb::ScreenCall& call) {
-  l.asked = port_.submit(make(call, l.by_leader), [this, &l](const repl::reply& r) {
+  l.asked = port_.submit(make(call, l.by_leader), [this, &l](const client::reply& r) {
     l.asked.reset();
     if (!end_) take(l, repl::result_of(r));
   });

@@ -24,7 +24,7 @@ class screen_link {
   static constexpr std::uint64_t patience_ms = 15'000;
 
   /// `vm`: names the VM.
-  screen_link(repl::port& p, pb::ScreenCall vm);
+  screen_link(client::port& p, pb::ScreenCall vm);
   ~screen_link();
   screen_link(const screen_link&) = delete;
   screen_link& operator=(const screen_link&) = delete;
@@ -45,12 +45,12 @@ class screen_link {
   void add_input(std::string_view bytes) { input_ += bytes; }
   [[nodiscard]] bool has_input() const noexcept { return !input_.empty(); }
   /// Frees its place among the VM's viewers, which otherwise happens after some time.
-  [[nodiscard]] repl::request last_words() const;
+  [[nodiscard]] client::request last_words() const;
 
  private:
   /// The requests of one direction.
   struct lane {
-    std::optional<repl::call_id> asked;
+    std::optional<client::call_id> asked;
     std::uint64_t offset = 0;
     bool by_leader = false;        // the node that is asked does not know where the VM is
     std::optional<error> setback;  // of the last request, until go_on() has seen it
@@ -59,11 +59,11 @@ class screen_link {
   };
 
   [[nodiscard]] bool is_due(lane& l, std::uint64_t now_ms);
-  [[nodiscard]] repl::request make(const pb::ScreenCall& call, bool by_leader) const;
+  [[nodiscard]] client::request make(const pb::ScreenCall& call, bool by_leader) const;
   void ask(lane& l, const pb::ScreenCall& call);
   void take(lane& l, const repl::command_result& r);
 
-  repl::port& port_;
+  client::port& port_;
   pb::ScreenCall vm_;  // with this viewer's id
   lane reading_;       // which also opens
   lane writing_;

@@ -21,6 +21,7 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/system.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/cluster/top.hpp"
@@ -30,7 +31,6 @@
 #include "runtime/cli/core/ctl_exit.hpp"
 #include "runtime/cli/core/format.hpp"
 #include "runtime/cli/core/task.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/cli/shell/console.hpp"
 #include "runtime/cli/shell/driver.hpp"
 #include "runtime/cli/shell/script_lines.hpp"
@@ -40,6 +40,7 @@ namespace blixard::shell {
 namespace {
 
 namespace build = repl::build;
+using client::port;
 using repl::action;
 using repl::any_width;
 using repl::command_result;
@@ -49,12 +50,8 @@ using repl::completes;
 using repl::completion;
 using repl::ctl_exit_code;
 using repl::escape_word;
-using repl::first_rows;
-using repl::for_terminal;
 using repl::invocation;
 using repl::parse_command;
-using repl::port;
-using repl::printable;
 using repl::prompt_of;
 using repl::render_failure;
 using repl::render_json;
@@ -386,7 +383,7 @@ class shell {
       if (!r.ok()) return complain(r, &inv);
     }
     std::fflush(options_.out);
-    if (!json) std::fputs(repl::for_terminal(repl::errors_of_guest(r)).c_str(), options_.err);
+    if (!json) std::fputs(for_terminal(repl::errors_of_guest(r)).c_str(), options_.err);
     std::fflush(options_.err);
     return {repl::exit_code_of(r), false};
   }

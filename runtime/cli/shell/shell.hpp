@@ -33,6 +33,6 @@ struct shell_options {
 
 /// Runs until the end of input, `quit`, or the first error of a script. Blocks the calling thread.
 /// @returns the exit code (runtime/cli/README.md, "Exit codes"): 0 with a terminal.
-[[nodiscard]] int run_shell(repl::port& p, const shell_options& options);
+[[nodiscard]] int run_shell(client::port& p, const shell_options& options);
 
 }  // namespace blixard::shell

@@ -16,13 +16,11 @@
 #include <deque>
 #include <string_view>
 
-#include "runtime/cli/core/text_table.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/shell/raw_terminal.hpp"
 
 namespace blixard::shell {
 namespace {
-
-using repl::in_columns;
 
 constexpr int history_size = 1000;
 

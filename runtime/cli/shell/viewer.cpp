@@ -21,8 +21,8 @@
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/os/process.hpp"
 #include "runtime/base/os/system.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/commands/vm/screen.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/cli/shell/driver.hpp"
 #include "runtime/cli/shell/screen_link.hpp"
 
@@ -70,7 +70,7 @@ class private_socket {
 /// One connection of a viewer, joined to a link of its own.
 class viewer_connection {
  public:
-  viewer_connection(repl::port& p, const pb::ScreenCall& vm, unique_fd socket)
+  viewer_connection(client::port& p, const pb::ScreenCall& vm, unique_fd socket)
       : socket_(std::move(socket)), link_(p, vm) {}
 
   /// Moves what can be moved. False: it is over; what the viewer said last has gone to the VM.
@@ -121,7 +121,7 @@ std::string viewer_program() {
 
 class viewing {
  public:
-  viewing(repl::port& p, pb::ScreenCall vm, int stop_fd, std::FILE* err)
+  viewing(client::port& p, pb::ScreenCall vm, int stop_fd, std::FILE* err)
       : port_(p), vm_(std::move(vm)), stop_fd_(stop_fd), err_(err) {}
 
   [[nodiscard]] tl::expected<void, error> run() {
@@ -149,7 +149,7 @@ class viewing {
 
  private:
   void say(const std::string& what) const {
-    std::fputs((repl::for_terminal("note: " + what) + "\n").c_str(), err_);
+    std::fputs((for_terminal("note: " + what) + "\n").c_str(), err_);
     std::fflush(err_);
   }
 
@@ -203,7 +203,7 @@ class viewing {
     port_.process();
   }
 
-  repl::port& port_;
+  client::port& port_;
   const pb::ScreenCall vm_;
   const int stop_fd_;
   std::FILE* const err_;
@@ -219,7 +219,7 @@ bool wants_viewer(const repl::invocation& inv) {
   return repl::is_vm_screen(*inv.spec) && inv.has("--open");
 }
 
-repl::command_result run_viewer(repl::port& p, const repl::invocation& inv, int stop_fd,
+repl::command_result run_viewer(client::port& p, const repl::invocation& inv, int stop_fd,
                                 std::FILE* err) {
   const auto end = repl::screen_call_of(inv).and_then([&](const pb::ScreenCall& vm) {
     return viewing{p, vm, stop_fd, err}.run();

@@ -17,7 +17,7 @@ namespace blixard::shell {
 
 /// Blocks until the viewer has ended, or `stop_fd` is readable. The result has nothing to be shown
 /// but why it failed; notes go to `err`.
-[[nodiscard]] repl::command_result run_viewer(repl::port& p, const repl::invocation& inv,
+[[nodiscard]] repl::command_result run_viewer(client::port& p, const repl::invocation& inv,
                                               int stop_fd, std::FILE* err);
 
 }  // namespace blixard::shell

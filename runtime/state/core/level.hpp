@@ -87,6 +87,12 @@ inline constexpr std::uint32_t devices_level = 2;
 /// From there on a VM moves with its memory where it can.
 inline constexpr std::uint32_t live_moves_level = 2;
 
+/// From there on a VM can have UEFI.
+inline constexpr std::uint32_t firmware_level = 2;
+
+/// From that level on (level.hpp) a VM can start after others, and a group be spread over zones.
+inline constexpr std::uint32_t start_order_level = 2;
+
 /// Members whose programs do not know the rules of `level`, by id. A witness does not register: it
 /// counts as one of them unless it is among `vouched`, which its hello has to say.
 [[nodiscard]] std::vector<node_id> members_behind(const inventory& in, std::uint32_t level,

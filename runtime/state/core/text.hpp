@@ -17,4 +17,11 @@ using words::size_text;
 
 inline std::string vm_label(const pb::Vm& vm) { return "VM " + quote(vm.spec().name()); }
 
+/// pb::Task.key of a task with an id.
+[[nodiscard]] inline std::string task_key(std::uint64_t id) {
+  constexpr std::size_t digits = 20;
+  auto text = std::to_string(id);
+  return text.insert(0, digits - text.size(), '0');
+}
+
 }  // namespace blixard::state

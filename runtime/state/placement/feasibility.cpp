@@ -5,6 +5,7 @@
 #include <array>
 #include <string_view>
 
+#include "messages/domain/firmware.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
@@ -13,8 +14,6 @@
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/mobility.hpp"
-#include "runtime/state/rules/vm/firmware.hpp"
-#include "runtime/state/rules/vm/spec.hpp"
 
 namespace blixard::state {
 namespace {

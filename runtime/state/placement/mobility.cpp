@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "messages/domain/firmware.hpp"
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/limits.hpp"
@@ -13,7 +14,6 @@
 #include "runtime/state/core/network_status.hpp"
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
-#include "runtime/state/rules/vm/firmware.hpp"
 
 namespace blixard::state {
 namespace {
@@ -158,6 +158,11 @@ void note_started_as(pb::Vm& vm, const pb::VmReport::One& said) {
   has.set_cpu(bounded(said.started_as().cpu(), limits::name_max_bytes));
   has.set_address_bits(said.started_as().address_bits());
   has.set_type(bounded(said.started_as().type(), limits::name_max_bytes));
+}
+
+bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {
+  if (spec.firmware() == pb::FIRMWARE_SECURE) return node.qemu().secure_boot();
+  return !is_uefi(spec) || node.qemu().uefi();
 }
 
 }  // namespace blixard::state

@@ -37,4 +37,7 @@ void fit_machine(const inventory& in, pb::Vm& vm, const moment& now);
 /// Keeps what a node says of the machine of its run.
 void note_started_as(pb::Vm& vm, const pb::VmReport::One& said);
 
+/// Whether the node can give a VM its firmware.
+[[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;
+
 }  // namespace blixard::state

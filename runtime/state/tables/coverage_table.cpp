@@ -1,10 +1,9 @@
 // See coverage_table.hpp.
 #include "runtime/state/tables/coverage_table.hpp"
+#include "runtime/state/core/text.hpp"
 
 #include <algorithm>
 #include <limits>
-
-#include "runtime/state/rules/cluster/tasks.hpp"
 
 namespace blixard::state {
 namespace {

@@ -13,14 +13,9 @@
 #include "runtime/state/core/migration_state.hpp"
 #include "runtime/state/core/vm_files.hpp"
 #include "runtime/state/placement/feasibility.hpp"
-#include "runtime/state/rules/data/files.hpp"
-#include "runtime/state/rules/data/verify.hpp"
-#include "runtime/state/rules/vm/jobs.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
-
-const noun& set_noun();  // vm_set.cpp
 
 namespace {
 

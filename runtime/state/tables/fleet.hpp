@@ -243,9 +243,13 @@ class fleet {
 
 // What there is to be done with them, by the files in which it stands.
 [[nodiscard]] const noun& vm_noun();
+[[nodiscard]] const noun& set_noun();
 [[nodiscard]] const noun& report_noun();
 [[nodiscard]] const noun& node_noun();
 [[nodiscard]] const noun& copy_noun();
 [[nodiscard]] const noun& cluster_noun();
+[[nodiscard]] const noun& job_noun();
+[[nodiscard]] const noun& verify_noun();
+[[nodiscard]] const noun& file_noun();
 
 }  // namespace blixard::state

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "messages/unique_fd.hpp"
-#include "runtime/vm/supervisor.hpp"
+#include "runtime/vm/host/supervisor_options.hpp"
 
 namespace blixard::vm {
 

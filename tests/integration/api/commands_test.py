@@ -83,7 +83,7 @@ class OneNode(SharedCluster):
         self.assertEqual(json.loads(run("texts", "openapi")[1]), self.api.description())
 
     def run_readme(self, first_words):
-        readme = (ROOT / "runtime/api/README.md").read_text()
+        readme = (ROOT / "apps/manual/reference/api.md").read_text()
         [script] = [block for block in re.findall("```sh\n(.*?)```", readme, re.S) if block.startswith(first_words)]
         done = subprocess.run(["sh", "-ec", script], cwd=self.folder, capture_output=True, text=True, check=False,
                               timeout=PATIENCE, env=environment(API=self.node.url, AUTH="X-Unused: 1", no_proxy="*"))

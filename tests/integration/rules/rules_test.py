@@ -1,9 +1,6 @@
 #!/usr/bin/env python3
 """scripts/rules: each rule fires on a file that breaks it, and not on one that only looks like it."""
-import importlib.machinery
-import importlib.util
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
@@ -35,7 +32,12 @@ class RulesTest(unittest.TestCase):
     REFUSED = [
         ("runtime/vm/a.cpp", '#include "metrics/registry.hpp"', "runtime/ may not include metrics/"),
         ("runtime/vm/a.cpp", '#include "actors/raft/raft.hpp"', "runtime/ may not include actors/"),
-        ("runtime/net/a.cpp", '#include "runtime/client/port.hpp"', "runtime/net/ may not include runtime/cli/"),
+        ("runtime/net/a.cpp", '#include "runtime/client/port.hpp"', "runtime/net/ may not include runtime/client/"),
+        ("runtime/consensus/raft/a.cpp", '#include "runtime/consensus/storage/wal.hpp"',
+         "runtime/consensus/raft/ may not include runtime/consensus/storage/"),
+        ("runtime/state/tables/a.cpp", '#include "runtime/state/rules/vm/jobs.hpp"',
+         "runtime/state/tables/ may not include runtime/state/rules/"),
+        ("actors/a.cpp", '#include "actors/raft/raft.hpp"', "actors/ may not include actors/raft/"),
         ("runtime/base/a.cpp", '#include "runtime/net/io/loop.hpp"', "runtime/base/ may not include runtime/net/"),
         ("metrics/a.cpp", '#include "runtime/base/text/units.hpp"', "metrics/ may not include runtime/"),
         ("messages/a.cpp", '#include "runtime/base/text/units.hpp"', "messages/ may not include runtime/"),
@@ -81,6 +83,7 @@ class RulesTest(unittest.TestCase):
     ALLOWED = [
         ("actors/a.cpp", '#include "runtime/consensus/raft/core.hpp"\n#include "metrics/registry.hpp"'),
         ("runtime/client/a.cpp", '#include "runtime/client/port.hpp"\n#include "runtime/base/text/units.hpp"'),
+        ("runtime/state/rules/vm/a.cpp", '#include "runtime/state/rules/data/disks.hpp"'),
         ("actors/a.cpp", "#include <caf/actor.hpp>"),
         ("tests/unit/a.cpp", '#include "apps/version.hpp"'),
         ("runtime/vm/a.cpp", "#include <thread>\n#include <sys/types.h>"),
@@ -120,14 +123,14 @@ class RulesTest(unittest.TestCase):
         self.assertIn("comment", complaints("runtime/vm/a.cpp", "int a;\n"))
         self.assertEqual(complaints("runtime/vm/a.cpp", '#include "runtime/vm/a.hpp"\n'), "")
 
-    def test_the_layers_are_those_of_the_page_for_developers(self):
-        loader = importlib.machinery.SourceFileLoader("rules_script", str(RULES))
-        sys.dont_write_bytecode = True
-        rules = importlib.util.module_from_spec(importlib.util.spec_from_loader("rules_script", loader))
-        loader.exec_module(rules)
-        [block] = re.findall(r"```\n(api .*?)```", (ROOT / "scripts/DEVELOPING.md").read_text(), re.S)
-        told = {line.split()[0]: set(line.replace(",", "").split()[1:]) for line in block.splitlines()}
-        self.assertEqual(told, {k: v for k, v in rules.RUNTIME_MAY_INCLUDE.items() if v})
+    def test_a_directory_has_at_most_40_source_files(self):
+        for count, expected in ((40, ""), (41, "runtime/vm/: 41 source files; the limit is 40\n")):
+            others = {f"runtime/vm/{number}.cpp": "// Idea.\n" for number in range(count - 1)}
+            self.assertEqual(complaints("runtime/vm/a.cpp", "// Idea.\n", others=others), expected)
+
+    def test_a_new_subdirectory_needs_a_layer(self):
+        self.assertIn("runtime/vm/new/ has no rules",
+                      complaints("runtime/vm/new/a.cpp", "// Idea.\n", others={"CMakeLists.txt": ""}))
 
     def test_a_complaint_tells_the_line(self):
         self.assertTrue(complaints("runtime/consensus/raft/a.cpp", "// Idea.\n\nint x;\nint r = rand();\n")

@@ -142,7 +142,8 @@ void world::lead() {
   say(c);
 }
 
-/// As actors/resting_disks and disks::resting_copies: who is to make copies begins with one.
+/// As actors/host/detached_disks.hpp and disks::resting_copies: who is to make copies begins with
+/// one.
 void world::look_for_work() {
   for (auto& h : hosts_)
     if (h.up && h.looks) look_at_file(h);

@@ -50,7 +50,7 @@ class served : public ::testing::Test {
     auto begun = api.admit(request, certificate).and_then([&](service::admitted a) {
       return api.begin(
           request, std::move(a), body,
-          [&](const auto& as) -> repl::port& {
+          [&](const auto& as) -> client::port& {
             shown = as;
             return node;
           },

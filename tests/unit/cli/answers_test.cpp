@@ -62,7 +62,7 @@ std::string printed_by(const noun& n) {
 
 /// Rows of the section's tables: the second cell, by the noun that the first one names.
 std::multimap<std::string, std::string> documented() {
-  std::ifstream in(BLIXARD_SOURCES "/runtime/cli/README.md");
+  std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/cli.md");
   std::multimap<std::string, std::string> out;
   const std::regex row{R"(\| `(\w+)[ `][^|]*\| (.*) \|)"};
   bool is_there = false;
@@ -80,7 +80,8 @@ TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
     const std::string group{n->commands.front().group};
     if (group.empty()) continue;  // what is made for people
     const auto [first, last] = all.equal_range(group);
-    EXPECT_NE(first, last) << "runtime/cli/README.md says nothing of what `" << group << "` prints";
+    EXPECT_NE(first, last) << "apps/manual/reference/cli.md says nothing of what `" << group
+                           << "` prints";
     std::string printed;
     for (const auto* part : nouns())
       if (part->commands.front().group == group) printed += printed_by(*part);
@@ -94,7 +95,7 @@ TEST(answers, of_each_noun_are_documented_as_they_are_printed) {
 }
 
 TEST(answers, of_each_command_are_documented) {
-  std::ifstream in(BLIXARD_SOURCES "/runtime/cli/README.md");
+  std::ifstream in(BLIXARD_SOURCES "/apps/manual/reference/cli.md");
   const std::string page{std::istreambuf_iterator<char>(in), {}};
   const auto begin = page.find("\n## Answers");
   const auto section = page.substr(begin, page.find("\n## ", begin + 1) - begin);

@@ -30,11 +30,11 @@ class client_test : public testing::Test {
     return *client_;
   }
 
-  repl::call_id submit(outcome_of_call& to, std::uint32_t timeout_ms = 10'000,
-                       const std::string& body = "x", std::size_t lane = 0,
-                       frame_kind kind = frame_kind::command) {
+  call_id submit(outcome_of_call& to, std::uint32_t timeout_ms = 10'000,
+                 const std::string& body = "x", std::size_t lane = 0,
+                 frame_kind kind = frame_kind::command) {
     return client_->submit(
-        {kind, slice::copy_of(body), {}, timeout_ms}, lane, [&to](const repl::reply& r) {
+        {kind, slice::copy_of(body), {}, timeout_ms}, lane, [&to](const reply& r) {
           ++to.calls;
           if (!r)
             to.failed = r.error();
@@ -314,7 +314,7 @@ TEST_F(client_test, what_is_to_stay_in_order_does_not_overtake_on_another_connec
   std::vector<std::string> failed;
   const auto put = [&](const std::string& what) {
     client_->submit({frame_kind::command, slice::copy_of(what), {}, 10'000, true},
-                    [&failed, what](const repl::reply& r) {
+                    [&failed, what](const reply& r) {
                       if (!r) failed.push_back(what);
                     });
   };
@@ -610,7 +610,7 @@ TEST_F(client_test, a_callback_may_submit_and_cancel) {
   outcome_of_call third;
   const auto victim = submit(third);
   int first_calls = 0;
-  client_->submit({frame_kind::command, slice::copy_of("1"), {}, 10'000}, [&](const repl::reply&) {
+  client_->submit({frame_kind::command, slice::copy_of("1"), {}, 10'000}, [&](const reply&) {
     ++first_calls;
     client_->cancel(victim);
     for (int i = 0; i < 1000; ++i) submit(second);

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "messages/domain/labels.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -83,7 +83,7 @@ checked fill_new_node(std::string_view text, pb::WhatIf::NewNode& node) {
       return refuse("--add: " + build::quoted(part) + " is not KEY=VALUE", add_example);
     const auto key = part.substr(0, equals);
     if (key != "label" && !given.insert(key).second)
-      return refuse("--add: " + shown(key) + " is given twice", "give --add once for each node");
+      return refuse("--add: " + excerpt(key) + " is given twice", "give --add once for each node");
     if (auto ok = put_part(key, part.substr(equals + 1), node); !ok) return ok;
   }
   if (node.vcpus() == 0 || node.memory_bytes() == 0)

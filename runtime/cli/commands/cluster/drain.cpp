@@ -18,13 +18,13 @@
 #include "messages/domain/vm_health.hpp"
 #include "messages/domain/vm_replicas.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drain_check.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
-#include "runtime/cli/commands/cluster/tasks.hpp"
+#include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <utility>
 
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

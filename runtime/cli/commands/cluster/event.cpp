@@ -10,12 +10,12 @@
 
 #include "messages/domain/vm_job.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -302,10 +302,6 @@ json list_of_events(const command_result& r, const invocation* /*inv*/) {
 }
 
 }  // namespace
-
-bool follows_events(const invocation& inv) {
-  return inv.spec->group == "event" && inv.spec->verb == "follow";
-}
 
 std::string event_lines(const command_result& r) {
   const auto& events = r.answer->events();

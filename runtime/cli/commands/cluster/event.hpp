@@ -8,9 +8,6 @@
 
 namespace blixard::repl {
 
-/// Whether it is `event follow`, which has no end of its own.
-[[nodiscard]] bool follows_events(const invocation& inv);
-
 /// What it prints with `-o json`: each event on a line of its own, without the last line end.
 [[nodiscard]] std::string event_lines(const command_result& r);
 

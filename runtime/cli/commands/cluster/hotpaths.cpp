@@ -4,7 +4,7 @@
 #include <charconv>
 #include <cmath>
 
-#include "runtime/cli/core/text_table.hpp"
+#include "runtime/base/text/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

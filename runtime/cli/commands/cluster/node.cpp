@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "messages/domain/node_name.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
@@ -15,7 +16,6 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

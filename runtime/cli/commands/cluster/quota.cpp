@@ -3,11 +3,11 @@
 #include <utility>
 
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/stats/values.hpp"
 
 namespace blixard::repl {

@@ -1,16 +1,15 @@
 // Tasks of the cluster, such as drains and snapshots: grammar, requests, answers.
-#include "runtime/cli/commands/cluster/tasks.hpp"
 
 #include <algorithm>
 #include <array>
 #include <string_view>
 
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -244,12 +243,6 @@ bool is_one_task(const pb::TaskItems& tasks, const invocation* inv) {
 }
 
 }  // namespace
-
-std::string goes_on_as_task(const std::string& subject, std::uint64_t id) {
-  const auto number = std::to_string(id);
-  return subject + " continues: `task show " + number + "` says how far it is, `task cancel " +
-         number + "` ends it";
-}
 
 const noun& task_noun() {
   static const noun all{

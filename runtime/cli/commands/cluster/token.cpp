@@ -9,11 +9,11 @@
 
 #include "runtime/base/text/endpoint.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/net/tls/token.hpp"
 
 namespace blixard::repl {

@@ -1,4 +1,5 @@
 // The shell's own words, and what the node that is asked says of itself.
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/cluster/hotpaths.hpp"
@@ -9,7 +10,6 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -9,12 +9,12 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/drains.hpp"
-#include "runtime/cli/commands/cluster/tasks.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
+#include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

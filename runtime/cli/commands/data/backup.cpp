@@ -80,7 +80,7 @@ class backup final : public procedure {
   const invocation inv_;
   const std::uint32_t timeout_ms_;
   const std::string path_;
-  new_file file_;
+  archive::new_file file_;
   std::uint64_t bytes_ = 0;
 };
 

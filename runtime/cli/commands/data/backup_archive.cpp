@@ -101,7 +101,7 @@ tl::unexpected<error> bad_archive(const std::string& why, errc code = errc::inva
                        code);
 }
 
-std::string disk_in_words(const manifest::file& f) {
+std::string disk_in_words(const archive::manifest::file& f) {
   return f.disk.empty() ? "the VM's own disk" : "disk '" + f.disk + "'";
 }
 
@@ -153,19 +153,19 @@ archive_reader::read<std::uint64_t> archive_reader::member() {
   return left_;
 }
 
-archive_reader::read<manifest> archive_reader::manifest_member() {
+archive_reader::read<archive::manifest> archive_reader::manifest_member() {
   if (*left_ > manifest_max_bytes)
     return bad_archive("the archive has no manifest where one belongs");
   const auto got = take(in_blocks(*left_));
   if (!got) return tl::unexpected(got.error());
   if (!*got) return std::nullopt;
-  auto parsed = parse_manifest(std::string_view{**got}.substr(0, *left_), {});
+  auto parsed = archive::parse_manifest(std::string_view{**got}.substr(0, *left_), {});
   left_.reset();
   if (!parsed) return bad_archive("the archive has no manifest where one belongs");
   return std::move(*parsed);
 }
 
-archive_reader::read<manifest> archive_reader::begin() {
+archive_reader::read<archive::manifest> archive_reader::begin() {
   const auto size = member();
   if (!size) return tl::unexpected(size.error());
   if (!*size) return std::nullopt;
@@ -201,7 +201,8 @@ archive_reader::read<std::string> archive_reader::piece_of_disk(std::size_t most
   if (!got || !*got) return got;
   (*got)->resize(bytes);
   if (*left_ == file.bytes) {
-    const auto head = qcow2_head_of(std::string_view{**got}.substr(0, qcow2_head::bytes));
+    const auto head =
+        archive::qcow2_head_of(std::string_view{**got}.substr(0, archive::qcow2_head::bytes));
     if (!head || head->id != file.id || head->disk_bytes != file.disk_bytes) return another();
   }
   *left_ -= bytes;
@@ -225,7 +226,8 @@ archive_reader::read<std::string> archive_reader::next(std::size_t most) {
   if (!again) return tl::unexpected(again.error());
   if (!*again) return std::nullopt;
   const auto& files = (*again)->files;
-  if (!std::ranges::equal(files, about_.files, {}, &manifest::file::id, &manifest::file::id))
+  if (!std::ranges::equal(files, about_.files, {}, &archive::manifest::file::id,
+                          &archive::manifest::file::id))
     return bad_archive("the two manifests of the archive are of different backups", errc::conflict);
   for (std::size_t i = 0; i < files.size(); ++i) about_.files[i].sha256 = files[i].sha256;
   return std::move(last_);

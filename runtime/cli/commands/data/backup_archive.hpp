@@ -41,21 +41,21 @@ class archive_reader {
   explicit archive_reader(file_stream& from) : from_(from) {}
 
   /// First.
-  [[nodiscard]] read<manifest> begin();
+  [[nodiscard]] read<archive::manifest> begin();
   /// The next bytes of the disks, one disk after the other: `most`, or the rest of that disk. The
   /// very last ones come only when the archive has proved whole.
   [[nodiscard]] read<std::string> next(std::size_t most);
   /// After those: with the hashes, if the archive has any.
-  [[nodiscard]] const manifest& about() const noexcept { return about_; }
+  [[nodiscard]] const archive::manifest& about() const noexcept { return about_; }
 
  private:
   [[nodiscard]] read<std::string> take(std::size_t bytes);
   [[nodiscard]] read<std::uint64_t> member();
-  [[nodiscard]] read<manifest> manifest_member();
+  [[nodiscard]] read<archive::manifest> manifest_member();
   [[nodiscard]] read<std::string> piece_of_disk(std::size_t most);
 
   file_stream& from_;
-  manifest about_;
+  archive::manifest about_;
   std::size_t disk_ = 0;                 // that is being read
   std::optional<std::uint64_t> left_;    // of the member whose head has been read
   std::optional<std::size_t> extra_;     // bytes behind a head that is no file's

@@ -48,7 +48,7 @@ class backup_taking : public procedure {
   [[nodiscard]] task::step forget(command_result end);
 
   const invocation inv_;
-  manifest manifest_;  // its files are the copy's
+  archive::manifest manifest_;  // its files are the copy's
   pb::Image image_;
   int disk_ = 0;  // all before it are copied
   command_result end_;

@@ -26,7 +26,7 @@ class backup_stream final : public backup_taking {
   using backup_taking::backup_taking;
 
  private:
-  static constexpr auto cluster_bytes = qcow2_file::cluster_bytes;
+  static constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
 
   task::step begin_copy(std::size_t /*which*/) override {
     const auto own = manifest_.spec.name() + ".qcow2";
@@ -35,7 +35,7 @@ class backup_stream final : public backup_taking {
       const bool is_own = layouts_.empty();
       layouts_.emplace_back(file.disk_bytes(), id);
       manifest_.files.push_back({.disk = is_own ? std::string{} : file.disk(),
-                                 .path = is_own ? own : path_beside(own, file.disk(), id),
+                                 .path = is_own ? own : archive::path_beside(own, file.disk(), id),
                                  .disk_bytes = file.disk_bytes(),
                                  .id = id});
     }
@@ -90,10 +90,10 @@ class backup_stream final : public backup_taking {
 
   // ---------------------------------------------------------------- the archive
 
-  [[nodiscard]] static std::string member_of(const manifest& m) {
-    return tar_member(manifest_of(m.files.front().path), text_of(m), m.taken_ms);
+  [[nodiscard]] static std::string member_of(const archive::manifest& m) {
+    return tar_member(archive::manifest_of(m.files.front().path), text_of(m), m.taken_ms);
   }
-  [[nodiscard]] std::string head_of(const manifest::file& f) const {
+  [[nodiscard]] std::string head_of(const archive::manifest::file& f) const {
     return tar_head(f.path, f.bytes, manifest_.taken_ms);
   }
 
@@ -110,7 +110,9 @@ class backup_stream final : public backup_taking {
     is_open_ = true;
   }
 
-  [[nodiscard]] qcow2_layout& layout() { return layouts_[static_cast<std::size_t>(disk_)]; }
+  [[nodiscard]] archive::qcow2_layout& layout() {
+    return layouts_[static_cast<std::size_t>(disk_)];
+  }
 
   void write_of_disk(std::string_view bytes) {
     hash_.add(bytes);
@@ -164,8 +166,8 @@ class backup_stream final : public backup_taking {
   }
 
   file_stream& out_ = *inv_.stream;
-  std::vector<qcow2_layout> layouts_;  // as the manifest's files
-  std::size_t mapped_ = 0;             // of these
+  std::vector<archive::qcow2_layout> layouts_;  // as the manifest's files
+  std::size_t mapped_ = 0;                      // of these
   bool is_open_ = false;
   std::size_t run_ = 0;   // of the disk that is being sent
   std::uint64_t at_ = 0;  // of the disk: what is asked for next

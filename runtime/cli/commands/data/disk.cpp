@@ -1,5 +1,6 @@
 // Disks, whoever has them, and what nodes have set aside: grammar, requests, answers.
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/commands/vm/vm.hpp"
@@ -10,7 +11,6 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

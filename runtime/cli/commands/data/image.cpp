@@ -7,6 +7,7 @@
 
 #include "runtime/base/text/hex.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/access.hpp"
 #include "runtime/cli/commands/data/checksums.hpp"
@@ -18,7 +19,6 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/resource.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/image.hpp"
 #include "runtime/cli/commands/vm/warm.hpp"
@@ -10,7 +11,6 @@
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -7,11 +7,11 @@
 
 #include "messages/domain/verification.hpp"
 #include "messages/domain/vm_replicas.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -73,7 +73,8 @@ std::string file_for(const invocation& i, std::int64_t now_ms) {
   const auto path = expand_home(i.args[1], home_directory());
   std::error_code unknown;
   if (!fs::is_directory(path, unknown)) return path;
-  remove_abandoned(path, [&](const std::string& name) { return is_half_of(i.args[0], name); });
+  archive::remove_abandoned(path,
+                            [&](const std::string& name) { return is_half_of(i.args[0], name); });
   const auto whose = tenant_of(i) == default_tenant ? std::string{} : "." + tenant_of(i);
   return (fs::path(path) / (i.args[0] + "-" + text_of_time(now_ms) + whose + ".qcow2")).string();
 }
@@ -81,12 +82,13 @@ std::string file_for(const invocation& i, std::int64_t now_ms) {
 /// A backup takes the place of a former one, and of nothing else.
 checked check_place(const std::string& path) {
   std::error_code unknown;
-  const bool is_backup = fs::exists(manifest_of(path), unknown);
+  const bool is_backup = fs::exists(archive::manifest_of(path), unknown);
   if (is_backup || !fs::exists(path, unknown)) return {};
   if (fs::is_regular_file(path, unknown) && fs::file_size(path, unknown) == 0) return {};
-  return refuse(path + " exists and is not a VM backup: " + manifest_of(path) + " is missing",
-                "it may be a disk of another backup: choose another name, or delete it first",
-                errc::conflict);
+  return refuse(
+      path + " exists and is not a VM backup: " + archive::manifest_of(path) + " is missing",
+      "it may be a disk of another backup: choose another name, or delete it first",
+      errc::conflict);
 }
 
 // ---------------------------------------------------------------- the procedure
@@ -117,8 +119,8 @@ class backup_create final : public backup_taking {
   tl::expected<void, error> begin_file(const std::string& disk) {
     const auto id = random_bits();
     const bool is_own = disk.empty();
-    auto path = is_own ? path_ : path_beside(path_, disk, id);
-    files_.push_back(std::make_unique<qcow2_file>(
+    auto path = is_own ? path_ : archive::path_beside(path_, disk, id);
+    files_.push_back(std::make_unique<archive::qcow2_file>(
         path, id, is_own ? std::string{} : path_ + ".disk-" + disk + ".tmp"));
     manifest_.files.push_back({.disk = disk, .path = std::move(path), .id = id});
     return files_.back()->begin();
@@ -178,7 +180,7 @@ class backup_create final : public backup_taking {
       return {};
     }
     // In whole clusters, whatever the holes of the node's file system are.
-    const auto before = piece.offset() % qcow2_file::cluster_bytes;
+    const auto before = piece.offset() % archive::qcow2_file::cluster_bytes;
     if (before == 0) return files_.back()->put(piece.offset(), piece.data());
     return files_.back()->put(piece.offset() - before, std::string(before, '\0') + piece.data());
   }
@@ -219,8 +221,8 @@ class backup_create final : public backup_taking {
 
   /// Together: a former backup is there as it was until this one is whole.
   tl::expected<void, error> place_all() {
-    const auto former = read_manifest(path_);
-    new_file about{manifest_of(path_), 0600};  // a password's hash may be in it
+    const auto former = archive::read_manifest(path_);
+    archive::new_file about{archive::manifest_of(path_), 0600};  // a password's hash may be in it
     auto done =
         about.begin().and_then([&] { return about.write(0, text_of(manifest_)); }).and_then([&] {
           return about.end();
@@ -235,12 +237,12 @@ class backup_create final : public backup_taking {
       }
       return done;
     }
-    if (former) remove_files_of(*former, manifest_);
+    if (former) archive::remove_files_of(*former, manifest_);
     return done;
   }
 
   std::string path_;  // of its own disk
-  std::vector<std::unique_ptr<qcow2_file>>
+  std::vector<std::unique_ptr<archive::qcow2_file>>
       files_;                                   // as the manifest's; the last one is being written
   std::uint64_t next_ = 0;                      // to ask for
   std::size_t given_out_ = 0;                   // requests so far

@@ -17,6 +17,7 @@
 #include "runtime/base/text/hash_text.hpp"
 #include "runtime/base/text/names.hpp"
 #include "runtime/base/text/sha256.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/data/import_plan.hpp"
 #include "runtime/cli/commands/data/upload.hpp"
@@ -26,7 +27,6 @@
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "runtime/imports/text.hpp"
 
 namespace blixard::repl {

@@ -33,8 +33,8 @@ class restore_from_file final : public vm_from_files {
   task::step start(task_clock /*now*/) override {
     if (const auto typed = inv().spec->build(inv(), {}); !typed) return finish_with(typed.error());
     auto found = archive_ ? archive_->begin()
-                          : archive_reader::read<manifest>{
-                                read_manifest(expand_home(inv().args[0], home_directory()))};
+                          : archive_reader::read<archive::manifest>{archive::read_manifest(
+                                expand_home(inv().args[0], home_directory()))};
     if (!found) return finish_with(found.error());
     if (!*found) return wait_for_stream();
     manifest_ = std::move(**found);
@@ -52,7 +52,7 @@ class restore_from_file final : public vm_from_files {
  private:
   /// Each is sent from the file that was looked at, whatever its name leads to by then.
   tl::expected<void, error> open_files() {
-    if (auto ok = archive_ ? checked{} : check_files(manifest_); !ok) return ok;
+    if (auto ok = archive_ ? checked{} : archive::check_files(manifest_); !ok) return ok;
     std::string all;
     for (const auto& f : manifest_.files) {
       const auto what = f.disk.empty() ? create_.spec().name() : f.disk;
@@ -94,7 +94,8 @@ class restore_from_file final : public vm_from_files {
     // Who knows the check knows tenants of images.
     if (is_known) image_.set_tenant(std::string{tenant_or_default(create_.spec().tenant())});
     auto next = bring("backup " + inv().args[0]);
-    next.note = what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
+    next.note =
+        archive::what_differs(manifest_, create_, image_, got.ok() ? &got.answer->vm() : nullptr);
     return next;
   }
 
@@ -126,7 +127,7 @@ class restore_from_file final : public vm_from_files {
   }
 
   std::optional<archive_reader> archive_;  // instead of files of this side
-  manifest manifest_;
+  archive::manifest manifest_;
   pb::VmCreate create_;
   pb::Image image_;
 };

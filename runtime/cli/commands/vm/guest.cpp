@@ -4,6 +4,7 @@
 
 #include "messages/guest_limits.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/commands/vm/guest_output.hpp"
@@ -14,7 +15,6 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/node_job.hpp"
 #include "runtime/cli/core/resource.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

@@ -115,10 +115,9 @@ class guest_copy : public procedure {
     if (!got.ok()) return fail(got.failure);
     const auto& said = got.answer->guest_output();
     if (said.exit_code() == 0) return script_ended(said.out());
-    return fail(
-        make_error(said.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
-                   "in VM '" + inside_.vm +
-                       "': " + build::shown(said.err().substr(0, said.err().find('\n')))));
+    return fail(make_error(
+        said.exit_code() == exit_not_found ? errc::not_found : errc::invalid_argument,
+        "in VM '" + inside_.vm + "': " + excerpt(said.err().substr(0, said.err().find('\n')))));
   }
   task::step on_timer(task_clock /*now*/) final { return run_ ? run_->ask() : next_piece(); }
   std::vector<request> last_words() final {
@@ -334,7 +333,7 @@ class copy_out_of_guest final : public guest_copy {
     return {};
   }
 
-  std::optional<new_file> file_;
+  std::optional<archive::new_file> file_;
   bool is_over_ = false;
 };
 

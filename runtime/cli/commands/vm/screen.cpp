@@ -14,13 +14,13 @@
 #include "runtime/base/os/entropy.hpp"
 #include "runtime/base/os/home.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/utf8.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/file_stream.hpp"
 #include "runtime/cli/core/flags.hpp"
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/resource.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {
@@ -77,11 +77,10 @@ class picture_taking final : public procedure {
     if (const auto folder = fs::path{path_}.parent_path();
         !folder.empty() && fs::status(folder, unknown).type() == fs::file_type::not_found)
       return finish_with(
-          make_error(errc::not_found, "there is no folder " + build::shown(folder.string())));
+          make_error(errc::not_found, "there is no folder " + excerpt(folder.string())));
     if ((exists(there) && !is_regular_file(there)) || !is_utf8(path_))
-      return finish_with(
-          make_error(errc::invalid_argument,
-                     build::shown(path_) + " is not a regular file with a name in UTF-8"));
+      return finish_with(make_error(
+          errc::invalid_argument, excerpt(path_) + " is not a regular file with a name in UTF-8"));
     constexpr mode_t usual_mode = 0640;
     file_.emplace(path_, usual_mode, path_ + ".blixard-" + hex_digits(random_bits()));
     const auto begun = file_->begin();
@@ -138,7 +137,7 @@ class picture_taking final : public procedure {
   const std::uint32_t timeout_ms_;
   file_stream* const stream_;  // instead of the file
   std::string path_;
-  std::optional<new_file> file_;
+  std::optional<archive::new_file> file_;
   pb::ScreenPiece whole_;
 };
 

@@ -8,6 +8,7 @@
 #include "messages/domain/labels.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "messages/limits.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/cluster/top.hpp"
@@ -22,7 +23,6 @@
 #include "runtime/cli/core/procedure.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

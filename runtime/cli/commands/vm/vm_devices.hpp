@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "messages/schema/cluster.pb.h"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/build_helpers.hpp"
 #include "runtime/cli/core/commands.hpp"
 #include "runtime/cli/core/resource.hpp"
 #include "runtime/cli/core/shapes.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 

@@ -403,7 +403,7 @@ checked put_pairs(const invocation& i, std::string_view flag, pairs& to) {
                     "such as tier=web");
     const auto key = std::string_view(text).substr(0, equals);
     if (!seen.insert(key).second)
-      return refuse(std::string(flag) + ": " + shown(key) + " is given twice",
+      return refuse(std::string(flag) + ": " + excerpt(key) + " is given twice",
                     "each key has one value");
     const auto there =
         std::find_if(to.begin(), to.end(), [&](const auto& l) { return l.key() == key; });

@@ -40,8 +40,5 @@ namespace build {
 
 /// `wait job`
 [[nodiscard]] std::unique_ptr<procedure> make_job_wait(const procedure_plan& plan);
-/// The rest of a `wait vm` that has found no such VM, as `missing` says: it may have been a job.
-[[nodiscard]] std::unique_ptr<procedure> make_job_search(const procedure_plan& plan,
-                                                         command_result missing);
 
 }  // namespace blixard::repl

@@ -10,6 +10,7 @@
 #include "messages/domain/vm_screen.hpp"
 #include "messages/domain/vm_suspension.hpp"
 #include "runtime/base/text/names.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
 #include "runtime/cli/commands/cluster/stats.hpp"
 #include "runtime/cli/commands/data/data_safety.hpp"
@@ -31,7 +32,6 @@
 #include "runtime/cli/core/format_helpers.hpp"
 #include "runtime/cli/core/shapes.hpp"
 #include "runtime/cli/core/suspension.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

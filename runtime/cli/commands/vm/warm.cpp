@@ -6,8 +6,8 @@
 
 #include "messages/domain/vm_warm.hpp"
 #include "runtime/base/text/hex.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/base/text/units.hpp"
-#include "runtime/cli/core/text_table.hpp"
 
 namespace blixard::repl {
 namespace {

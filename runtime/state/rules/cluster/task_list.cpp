@@ -357,12 +357,6 @@ class task_listing final : public pieces {
 
 }  // namespace
 
-std::string task_key(std::uint64_t id) {
-  constexpr std::size_t digits = 20;
-  auto text = std::to_string(id);
-  return text.insert(0, digits - text.size(), '0');
-}
-
 std::uint64_t seated_on(const node_usage& node) noexcept {
   return std::accumulate(node.vms.begin(), node.vms.end(), std::uint64_t{0});
 }

@@ -18,6 +18,7 @@
 
 #include "messages/schema/cluster.pb.h"
 #include "runtime/state/core/level.hpp"
+#include "runtime/state/core/text.hpp"
 #include "runtime/state/tables/tables.hpp"
 
 namespace blixard::state {
@@ -56,8 +57,6 @@ void end_all_jobs(const at_work& w);
 
 // ---------------------------------------------------------------- task_list.cpp
 
-/// pb::Task.key of a task with an id.
-[[nodiscard]] std::string task_key(std::uint64_t id);
 /// VMs that are on the node, or wait for it.
 [[nodiscard]] std::uint64_t seated_on(const node_usage& node) noexcept;
 /// No VM, no copy of a disk.

@@ -37,6 +37,5 @@ void delete_vm(const at_work& w, const pb::Vm& vm, node_id clean, removal_lists&
 void list_given_up(fleet& all, const pb::Vm& before, const pb::Vm& after);
 
 /// `disk delete`, and what nodes say of their files.
-[[nodiscard]] const noun& file_noun();
 
 }  // namespace blixard::state

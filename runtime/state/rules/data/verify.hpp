@@ -27,6 +27,4 @@ void abort_verifying(const at_work& w, pb::Vm& vm);
 /// Puts pb::Vm.verified into the history.
 void note_verified(const at_work& w, pb::Vm& vm);
 
-[[nodiscard]] const noun& verify_noun();
-
 }  // namespace blixard::state

@@ -13,6 +13,7 @@
 #include "runtime/state/core/reasons.hpp"
 #include "runtime/state/core/text.hpp"
 #include "runtime/state/core/vm_files.hpp"
+#include "runtime/state/placement/mobility.hpp"
 #include "runtime/state/rules/data/disk_attachment.hpp"
 #include "runtime/state/rules/data/disks.hpp"
 #include "runtime/state/rules/vm/suspension.hpp"
@@ -94,11 +95,6 @@ bool wants_firmware_disk(const pb::VmSpec& spec) noexcept { return is_uefi(spec)
 
 bool has_any_disk(const pb::Vm& vm) noexcept {
   return has_disk(vm.spec()) || firmware_disk_of(vm) != nullptr;
-}
-
-bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept {
-  if (spec.firmware() == pb::FIRMWARE_SECURE) return node.qemu().secure_boot();
-  return !is_uefi(spec) || node.qemu().uefi();
 }
 
 tl::expected<void, error> check_firmware(const pb::VmSpec& spec) {

@@ -11,19 +11,15 @@
 
 #include "messages/errc.hpp"
 #include "messages/schema/cluster.pb.h"
+#include "runtime/state/core/level.hpp"
 
 namespace blixard::state {
 
 struct at_work;
 
-/// From there on a VM can have UEFI.
-inline constexpr std::uint32_t firmware_level = 2;
-
 [[nodiscard]] bool wants_firmware_disk(const pb::VmSpec& spec) noexcept;
 /// Also where its firmware disk is the only one, which no spec names.
 [[nodiscard]] bool has_any_disk(const pb::Vm& vm) noexcept;
-/// Whether the node can give a VM its firmware.
-[[nodiscard]] bool has_firmware(const pb::Node& node, const pb::VmSpec& spec) noexcept;
 [[nodiscard]] tl::expected<void, error> check_firmware(const pb::VmSpec& spec);
 
 /// Where a new VM names none: what its image needs, or what the VM of a snapshot had. After

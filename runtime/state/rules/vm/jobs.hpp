@@ -46,6 +46,4 @@ void note_job_is_gone(const at_work& w, const pb::Vm& vm);
 void remove_for(const at_work& w, const pb::Vm& vm, const pb::VmAction& how,
                 words::reason::Code why);
 
-[[nodiscard]] const noun& job_noun();
-
 }  // namespace blixard::state

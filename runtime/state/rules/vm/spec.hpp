@@ -5,15 +5,13 @@
 #include <tl/expected.hpp>
 
 #include "messages/errc.hpp"
+#include "runtime/state/core/level.hpp"
 
 namespace blixard::pb {
 class VmSpec;
 }
 
 namespace blixard::state {
-
-/// From that level on (level.hpp) a VM can start after others, and a group be spread over zones.
-inline constexpr std::uint32_t start_order_level = 2;
 
 /// Nodes that are to have its disks, where nobody says how many.
 [[nodiscard]] std::uint32_t usual_copies(const pb::VmSpec& spec) noexcept;

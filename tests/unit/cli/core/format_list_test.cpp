@@ -3,8 +3,8 @@
 
 #include <sstream>
 
+#include "runtime/base/text/text_table.hpp"
 #include "runtime/cli/core/format.hpp"
-#include "runtime/cli/core/text_table.hpp"
 #include "tests/unit/cli/answers.hpp"
 
 namespace blixard::repl {

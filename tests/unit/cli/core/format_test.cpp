@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <nlohmann/json.hpp>
 
-#include "runtime/cli/core/text_table.hpp"
+#include "runtime/base/text/text_table.hpp"
 #include "tests/unit/cli/answers.hpp"
 
 namespace blixard::repl {

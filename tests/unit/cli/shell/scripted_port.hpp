@@ -9,12 +9,12 @@
 
 namespace blixard::shell::test {
 
-class scripted_port final : public repl::port {
+class scripted_port final : public client::port {
  public:
   struct call {
-    repl::call_id id = 0;
-    repl::request what;
-    repl::reply_fn done;
+    client::call_id id = 0;
+    client::request what;
+    client::reply_fn done;
 
     [[nodiscard]] pb::Command command() const {
       pb::Command out;
@@ -23,11 +23,11 @@ class scripted_port final : public repl::port {
     }
   };
 
-  repl::call_id submit(const repl::request& r, repl::reply_fn done) override {
+  client::call_id submit(const client::request& r, client::reply_fn done) override {
     calls.push_back({++last_, r, std::move(done)});
     return last_;
   }
-  void cancel(repl::call_id id) override {
+  void cancel(client::call_id id) override {
     std::erase_if(calls, [id](const call& c) { return c.id == id; });
     ++cancelled;
   }
@@ -55,7 +55,7 @@ class scripted_port final : public repl::port {
     calls.erase(calls.begin() + static_cast<std::ptrdiff_t>(index));
     return c;
   }
-  repl::call_id last_ = 0;
+  client::call_id last_ = 0;
 };
 
 }  // namespace blixard::shell::test

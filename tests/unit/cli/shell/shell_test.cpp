@@ -21,9 +21,9 @@
 namespace blixard::shell {
 namespace {
 
+using client::reply;
+using client::request;
 using repl::parse_command;
-using repl::reply;
-using repl::request;
 using repl::split_words;
 using repl::task;
 

@@ -13,9 +13,9 @@ namespace {
 
 using ::testing::HasSubstr;
 
-constexpr auto cluster_bytes = qcow2_file::cluster_bytes;
+constexpr auto cluster_bytes = archive::qcow2_file::cluster_bytes;
 
-std::string whole_head(qcow2_layout& layout) {
+std::string whole_head(archive::qcow2_layout& layout) {
   std::string out;
   for (std::string one; !(one = layout.next_of_head()).empty();) out += one;
   return out;
@@ -33,7 +33,7 @@ std::uint64_t place_in(const std::string& head, std::uint64_t cluster) {
 }
 
 TEST(qcow2_layout, its_tables_lead_to_the_data_in_the_order_in_which_it_follows) {
-  qcow2_layout layout(40'000 * cluster_bytes - 1, 7);
+  archive::qcow2_layout layout(40'000 * cluster_bytes - 1, 7);
   layout.add_data(10, 20);
   layout.add_data(4096, cluster_bytes + 1);
   layout.add_data(8191 * cluster_bytes, 8193 * cluster_bytes);
@@ -49,15 +49,15 @@ TEST(qcow2_layout, its_tables_lead_to_the_data_in_the_order_in_which_it_follows)
 }
 
 TEST(qcow2_layout, beyond_its_bound_the_small_holes_are_filled) {
-  qcow2_layout layout(std::uint64_t{1} << 40U, 7);
+  archive::qcow2_layout layout(std::uint64_t{1} << 40U, 7);
   layout.add_data(0, 1);
-  for (std::uint64_t i = 0; i < qcow2_layout::runs_max; ++i) {
+  for (std::uint64_t i = 0; i < archive::qcow2_layout::runs_max; ++i) {
     EXPECT_EQ(layout.runs().size(), i + 1);
     layout.add_data((100 + 2 * i) * cluster_bytes, (101 + 2 * i) * cluster_bytes);
   }
   ASSERT_EQ(layout.runs().size(), 2U);
   EXPECT_EQ(layout.runs()[1].begin, 100U);
-  EXPECT_EQ(layout.runs()[1].end, 99 + 2 * qcow2_layout::runs_max);
+  EXPECT_EQ(layout.runs()[1].end, 99 + 2 * archive::qcow2_layout::runs_max);
 }
 
 /// Says "not yet" every other time.
@@ -80,14 +80,14 @@ struct halting_stream final : file_stream {
 };
 
 struct backup_archive : ::testing::Test {
-  manifest about;
+  archive::manifest about;
   std::vector<std::string> disks;
   std::string hash;  // of the last disk, as it was read
 
   backup_archive() {
     about.spec.set_name("web");
     for (const auto* name : {"", "data"}) {
-      qcow2_layout empty(cluster_bytes, disks.size() + 1);
+      archive::qcow2_layout empty(cluster_bytes, disks.size() + 1);
       empty.close();
       disks.push_back(whole_head(empty));
       about.files.push_back({name, "file", cluster_bytes, disks.size(), disks.back().size()});

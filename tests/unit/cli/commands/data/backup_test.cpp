@@ -231,15 +231,15 @@ TEST_F(backup_test, of_a_vm_that_fails_leaves_all_files_of_the_former_one) {
 TEST_F(backup_test, of_a_vm_never_takes_the_place_of_another_ones_disk) {
   const auto with_disk = folder + "/web.qcow2";
   ASSERT_TRUE(back_up(with_disk, disk_owner{.pieces = 2, .has_second = true}).ok());
-  const auto before = read_manifest(with_disk);
+  const auto before = archive::read_manifest(with_disk);
   ASSERT_TRUE(before);
   ASSERT_TRUE(back_up(folder + "/web-data.qcow2", disk_owner{.pieces = 1}).ok());
-  EXPECT_TRUE(check_files(*before)) << "web has its disk 'data' still";
+  EXPECT_TRUE(archive::check_files(*before)) << "web has its disk 'data' still";
   const auto& data = before->files.at(1);
   EXPECT_EQ(data.disk, "data");
   const auto refused = back_up(data.path, disk_owner{.pieces = 1});
   EXPECT_EQ(refused.failure.code, errc::conflict) << "also where somebody names it";
-  EXPECT_TRUE(check_files(*before));
+  EXPECT_TRUE(archive::check_files(*before));
 }
 
 TEST_F(backup_test, of_a_vm_that_is_given_up_has_the_node_forget_it) {

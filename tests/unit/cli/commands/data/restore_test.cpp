@@ -65,29 +65,29 @@ class restore_test : public testing::Test {
   }
 
   /// A disk of one letter, as `backup create` writes it.
-  manifest::file disk(const std::string& name, std::uint64_t id, char letter) const {
-    manifest::file out{.disk = name,
-                       .path = name.empty() ? file : path_beside(file, name, id),
-                       .disk_bytes = 1 << 20,
-                       .id = id};
-    qcow2_file to{out.path, id};
+  archive::manifest::file disk(const std::string& name, std::uint64_t id, char letter) const {
+    archive::manifest::file out{.disk = name,
+                                .path = name.empty() ? file : archive::path_beside(file, name, id),
+                                .disk_bytes = 1 << 20,
+                                .id = id};
+    archive::qcow2_file to{out.path, id};
     EXPECT_TRUE(to.begin());
-    EXPECT_TRUE(to.put(0, std::string(qcow2_file::cluster_bytes, letter)));
+    EXPECT_TRUE(to.put(0, std::string(archive::qcow2_file::cluster_bytes, letter)));
     EXPECT_TRUE(to.end(out.disk_bytes));
     EXPECT_TRUE(to.file().place());
     out.bytes = to.bytes();
     out.sha256 = sha256_of(content(out.path));
     return out;
   }
-  manifest back_up(std::uint64_t first_id = 1) const {
-    manifest m;
+  archive::manifest back_up(std::uint64_t first_id = 1) const {
+    archive::manifest m;
     m.spec.set_name("web");
     m.spec.set_tenant("default");
     m.spec.add_publish()->set_host(80);
     m.had.set_uuid(std::string(16, 'u'));
     m.had.add_nics()->set_address("10.77.0.5");
     m.files = {disk({}, first_id, 'a'), disk("data", first_id + 1, 'b')};
-    std::ofstream(manifest_of(file)) << text_of(m);
+    std::ofstream(archive::manifest_of(file)) << text_of(m);
     return m;
   }
 
@@ -199,7 +199,7 @@ TEST_F(restore_test, names_a_pin_and_a_fixed_address_that_the_vm_loses) {
   m.spec.add_nics()->set_address("10.77.0.50");
   m.spec.mutable_placement()->set_strategy(pb::STRATEGY_MANUAL);
   m.spec.mutable_placement()->set_node(2);
-  std::ofstream(manifest_of(file)) << text_of(m);
+  std::ofstream(archive::manifest_of(file)) << text_of(m);
   ASSERT_TRUE(run({}).ok());
   EXPECT_EQ(note,
             "another VM now has its address 10.77.0.50: it gets a new one; "
@@ -241,7 +241,7 @@ TEST_F(restore_test, knows_a_file_that_took_the_place_of_another) {
   const auto first = back_up(1);
   const auto data = content(first.files[1].path);
   back_up(11);
-  std::ofstream(path_beside(file, "data", 12)) << data;
+  std::ofstream(archive::path_beside(file, "data", 12)) << data;
   const auto r = run({});
   EXPECT_EQ(r.failure.code, errc::conflict) << r.failure.message;
   EXPECT_THAT(r.failure.message, HasSubstr("different backups"));
@@ -263,20 +263,21 @@ TEST_F(restore_test, takes_backups_of_the_first_releases) {
   const auto old = folder + "/web-data.qcow2";
   for (const auto& [from, to] :
        {std::pair{m.files[0].path, file}, std::pair{m.files[1].path, old}}) {
-    qcow2_file again{to};
+    archive::qcow2_file again{to};
     ASSERT_TRUE(again.begin());
-    ASSERT_TRUE(again.put(0, std::string(qcow2_file::cluster_bytes, to == old ? 'b' : 'a')));
+    ASSERT_TRUE(
+        again.put(0, std::string(archive::qcow2_file::cluster_bytes, to == old ? 'b' : 'a')));
     ASSERT_TRUE(again.end(1 << 20));
     ASSERT_TRUE(again.file().place());
   }
-  std::ofstream(manifest_of(file))
+  std::ofstream(archive::manifest_of(file))
       << R"({"backup":1,"vm":"web","disk":"web.qcow2","disk_bytes":1048576,)"
       << R"("attached":[{"name":"data","disk":"web-data.qcow2","disk_bytes":1048576}],)"
       << R"("spec":{"name":"web","tenant":"default"}})";
   const auto r = run({});
   ASSERT_TRUE(r.ok()) << r.failure.message;
   EXPECT_EQ(there[import.more(0).upload()], content(old));
-  std::ofstream(manifest_of(old)) << "{}";
+  std::ofstream(archive::manifest_of(old)) << "{}";
   EXPECT_THAT(run({}).failure.message, HasSubstr("of another VM has overwritten it"));
 }
 

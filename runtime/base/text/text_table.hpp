@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-namespace blixard::repl {
+namespace blixard {
 
 /// Columns a person sees: code points of UTF-8 text (not wide characters: names here are ASCII).
 [[nodiscard]] std::size_t display_width(std::string_view text) noexcept;
@@ -24,6 +24,9 @@ namespace blixard::repl {
 
 /// As much of the beginning of `text` as has room in `width` columns; no character is cut in two.
 [[nodiscard]] std::string first_columns(const std::string& text, std::size_t width);
+
+/// Returns the printable start of `text`, short enough for an error message.
+[[nodiscard]] std::string excerpt(std::string_view text);
 
 /// The first lines of `text`, as many as a screen of that size shows above its last row, and there
 /// how many more there are. All of it where it fits. `columns` is not 0.
@@ -58,4 +61,4 @@ class text_fields {
   std::vector<std::pair<std::string, std::string>> rows_;
 };
 
-}  // namespace blixard::repl
+}  // namespace blixard

@@ -1,11 +1,11 @@
-#include "runtime/cli/core/text_table.hpp"
+#include "runtime/base/text/text_table.hpp"
 
 #include <algorithm>
 
 #include "messages/check.hpp"
 #include "runtime/base/text/utf8.hpp"
 
-namespace blixard::repl {
+namespace blixard {
 namespace {
 
 /// C0, DEL and C1 (two bytes in UTF-8): what a terminal may take as a command.
@@ -80,6 +80,13 @@ std::string first_columns(const std::string& text, std::size_t width) {
     if (column > width) return text.substr(0, at);
   }
   return text;
+}
+
+std::string excerpt(std::string_view text) {
+  constexpr std::size_t columns = 60;
+  const auto whole = printable(text.substr(0, 4 * columns));
+  const auto begin = first_columns(whole, columns);
+  return begin.size() == whole.size() ? whole : begin + "...";
 }
 
 std::string first_rows(const std::string& text, std::size_t rows, std::size_t columns) {
@@ -166,4 +173,4 @@ std::string text_fields::str() const {
   return out;
 }
 
-}  // namespace blixard::repl
+}  // namespace blixard
